@@ -1,20 +1,22 @@
 """Seals: what a closed segment was when it was flushed, so that a later loss is not taken for compaction.
 
 `OFFSET.seal.deleted` is removed, durably, before its segment is changed on purpose, and written after the segment is
-flushed. It is not synced: without it, a segment is only checked less strictly. All functions raise `OSError`.
+flushed. It is synced only once it shows damage: until then, a segment without it is only checked less strictly. All
+functions raise `OSError`.
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from typing import NamedTuple
 
 from odradek.log.files.checkpoint import _checked_text, _read_checked, fsync_directory
 from odradek.log.files.handles import unlink_if_exists, write_fully
 from odradek.log.files.names import DELETED_SUFFIX, is_of_segment, offset_file, offset_of
 from odradek.log.files.spare_descriptors import open_with_spare
-from odradek.timer._disk import watched_close
+from odradek.timer._disk import full_sync, watched_close
 
 # Kafka and earlier releases change segments without regard to seals, and remove `.deleted` files when they start.
 SEAL_SUFFIX = ".seal" + DELETED_SUFFIX
@@ -66,6 +68,18 @@ def write_seal(directory: str, base_offset: int, seal: Seal) -> None:
         write_fully(fd, _checked_text(map(str, seal)))
     finally:
         watched_close(fd)
+
+
+def sync_seals(directory: str, base_offsets: Iterable[int]) -> None:
+    """Those that exist."""
+    for base in base_offsets:
+        with suppress(FileNotFoundError):
+            fd = open_with_spare(offset_file(directory, base, SEAL_SUFFIX), os.O_WRONLY)
+            try:
+                full_sync(fd)
+            finally:
+                watched_close(fd)
+    fsync_directory(directory)
 
 
 def unseal(directory: str, base_offsets: Iterable[int], *, sync: bool = True) -> None:

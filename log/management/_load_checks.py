@@ -15,7 +15,7 @@ from pathlib import Path
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, InconsistentMetadataError
 from odradek.log.files._damage_file import Damage, read_damage
-from odradek.log.files._seals import UNKNOWN, Seal, is_seal, lost_bases, read_seals, unseal, write_seal
+from odradek.log.files._seals import UNKNOWN, Seal, is_seal, lost_bases, read_seals, sync_seals, unseal, write_seal
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, offset_file, offset_of, segment_bases
 from odradek.log.files.salvage import salvage_tail
@@ -58,11 +58,16 @@ class LoadChecks:
             if base not in self._seals:
                 self._seals[base] = Seal(UNKNOWN, closed[base], 0, -1)
                 write_seal(self._directory, base, self._seals[base])
+            sync_seals(self._directory, [base])  # once the file is there, nothing else shows the loss
             Path(offset_file(self._directory, base, LOG_SUFFIX)).touch()
         return bases
 
     def check_closed(self, segment: LogSegment, end_offset: int, names: Collection[str]) -> None:
-        seal = self._seals.get(segment.base_offset)
+        base = segment.base_offset
+        seal = self._seals.get(base)
+        if seal is None and any((each.segment, each.last_offset + 1) == (base, end_offset) for each in self._recorded):
+            seal = Seal(UNKNOWN, end_offset, UNKNOWN, -1)  # or its lost end would pass for compaction
+            write_seal(self._directory, base, seal)
         is_as_sealed = seal is None or (seal.size, seal.max_timestamp) == (segment.size, segment.max_timestamp[0])
         if not (is_as_sealed and self._has_sound_files(segment, end_offset, names)):
             self._apply(segment, self._check(segment, end_offset, seal))

@@ -27,7 +27,7 @@ from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files._damage_file import Damage as Damage
 from odradek.log.files._damage_file import write_damage
-from odradek.log.files._seals import Seal, read_seal, write_seal
+from odradek.log.files._seals import Seal, read_seal, sync_seals, write_seal
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition.base import LogBase
 
@@ -101,6 +101,8 @@ def change_damage(log: LogBase, change: Callable[[list[Damage]], Iterable[Damage
         if after == before or log.offline:
             return
         log.damage = after
+        if after:  # a start checks these segments again, and may see the damage only by their seals
+            sync_seals(log.directory, sorted({each.segment for each in after}))
         write_damage(log.directory, after)
     for each in after:
         if not _overlaps(each, known):

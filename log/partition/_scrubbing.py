@@ -12,7 +12,7 @@ from collections.abc import Generator
 from typing import NamedTuple
 
 from odradek.log.files._batch_scan import Broken, Intact
-from odradek.log.files._seals import UNKNOWN, Seal, read_seal, write_seal
+from odradek.log.files._seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
 from odradek.log.files.names import TXN_INDEX_SUFFIX
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.time_index import TimestampOffset
@@ -151,6 +151,8 @@ def _mend_files(log: PartitionLog, segment: LogSegment, check: SegmentCheck) -> 
     apply_check(segment, check, log.env)
     if seal is not None and seal != expected.seal and not segment.is_being_replaced:
         write_seal(log.directory, segment.base_offset, seal)
+        if check.damage:
+            sync_seals(log.directory, [segment.base_offset])
 
 
 def _merge_epochs(log: PartitionLog, check: SegmentCheck) -> bool:

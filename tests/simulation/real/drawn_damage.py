@@ -6,7 +6,9 @@ python -m tests.simulation.real.drawn_damage SEED [COUNT]
 from __future__ import annotations
 
 import argparse
+import os
 import re
+import sys
 import tempfile
 from collections import Counter
 from pathlib import Path
@@ -99,6 +101,9 @@ def main():
     parser.add_argument("first", type=int)
     parser.add_argument("count", type=int, nargs="?", default=1)
     options, done, failed = parser.parse_args(), Counter(), []
+    if "PYTHONHASHSEED" not in os.environ:  # the order of sets is part of a run
+        os.environ["PYTHONHASHSEED"] = "0"
+        os.execv(sys.executable, [sys.executable, "-m", "tests.simulation.real.drawn_damage", *sys.argv[1:]])
     for seed in range(options.first, options.first + options.count):
         notes = []
         with tempfile.TemporaryDirectory(prefix="odradek-damage-") as directory:

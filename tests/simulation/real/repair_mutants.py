@@ -16,6 +16,7 @@ from odradek.broker.replication.log_dirs import _doubts
 from odradek.broker.transactions.state_manager import TransactionStateManager
 from odradek.log.config import MAX_INT64
 from odradek.log.management._splice import Splice
+from odradek.log.partition import _damage
 from odradek.log.partition._damage import damage_of
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
@@ -67,6 +68,11 @@ def compactions_are_mixed(patch):
         self._repair_segment(damage_of(self._log)[0].segment, copies)
 
     patch.setattr(Attempt, "_fetch_again", fetch_again)
+
+
+@mutation(Invariant.DURABILITY, repairs.damage_that_only_a_seal_shows_outlasts_a_loss_of_power)
+def seals_are_never_synced(patch):
+    patch.setattr(_damage, "sync_seals", lambda *_: None)
 
 
 @mutation(Invariant.GOOD_REPLICAS_LEAD, repairs.coordinators_load_again_after_a_repair_in_place)

@@ -15,6 +15,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_records import DeleteRecordsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from tests.simulation.invariants import Invariant, InvariantBroken
+from tests.simulation.real import files
 from tests.simulation.real.crash_points import crash_in
 from tests.simulation.real.ledger import BROKERS, EVENTS, OFFSETS, TABLE, TRANSACTIONS, ledger
 from tests.simulation.real.readers import fetch_request
@@ -220,6 +221,31 @@ def a_repair_from_another_compaction_revives_no_key(site):
     site.flip(1, TABLE, 0)
     site.check_all()
     site.compact()
+    site.check_all()
+
+
+@script
+def damage_that_only_a_seal_shows_outlasts_a_loss_of_power(site):
+    """The file is an older version of itself: all its batches are intact."""
+    _begin_with_keys_that_will_go(site)
+    _pause_cleaning(site, 1)
+    site.write(4)
+    path = site.files(1, TABLE, "*.log")[0]
+    older = path.read_bytes()
+    site.cluster.brokers[1].server.log_manager.cleaner.manager.resume(TABLE)
+    _remove_the_keys(site)
+    site.compact()
+    with _no_copies(site):
+        site.overwrite(path, older)
+        _scrub(site, TABLE, 1)
+        site.wait(lambda: damage_of(site.log(1, TABLE)))
+        found = damage_of(site.log(1, TABLE))
+        site.kill(1)
+        site.patch(files, "_some", lambda count, rng: 0)  # only what was synced is kept
+        site.cluster.disk.lose(site.cluster.brokers[1].directory)
+        site.start(1)
+        if damage_of(site.log(1, TABLE)) != found:
+            raise InvariantBroken(Invariant.DURABILITY, f"{found} is forgotten")
     site.check_all()
 
 

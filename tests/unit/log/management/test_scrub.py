@@ -268,3 +268,18 @@ def test_the_scrub_leaves_the_page_cache_as_it_was(tmp_path):
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
         assert read_sparing_cache(fd, 1 << 19, 0) == data[: 1 << 19]
         assert not is_cached()
+
+
+def test_recorded_damage_outlasts_the_seal_that_showed_it(tmp_path):
+    broker = Broker(tmp_path)
+    broker.write(5)
+    path = Path(broker.log.segments[0].path)
+    os.truncate(path, next(iter_entries(path.read_bytes())).size_in_bytes)
+    broker.scrub()
+    (found,) = damage_of(broker.log)
+    broker.manager.shutdown()
+    path.with_suffix(".seal.deleted").unlink()
+    broker.start()
+    broker.scrub()
+    assert [each[:3] for each in damage_of(broker.log)] == [found[:3]]
+    broker.manager.shutdown()
