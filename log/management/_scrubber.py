@@ -145,8 +145,11 @@ class Scrubber:
         if log is None:
             return
         segments = log.local.segments
-        chosen = list(segments) if offset is None else segments.between(offset, offset + 1)
-        places = [_Place(tp, each.base_offset) for each in chosen if each.size or each is not segments.active]
+        if offset is None:
+            chosen = [each for each in segments if each.size or each is not segments.active]
+        else:
+            chosen = list(segments.between(offset, offset + 1))
+        places = [_Place(tp, each.base_offset) for each in chosen]
         with self._lock:
             queue.waiting.update(dict.fromkeys(places))
         self._wake()

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from odradek.log.files._batch_scan import Broken, Intact
 from odradek.log.files._seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
+from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import TXN_INDEX_SUFFIX
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.time_index import TimestampOffset
@@ -52,8 +53,9 @@ def scrub_in_steps(log: PartitionLog, base_offset: int, read_at: ReadAt | None =
     if check is None or state.segment is None:
         if state.segment is None and log.damage:
             change_damage(log, lambda known: [each for each in known if each.segment != base_offset])
+        _mend_empty_end(log, state)
         return None
-    needs_roll = check.expected.is_growing and bool(check.damage or check.rebuilt or check.expected.has_changed_aborts)
+    needs_roll = check.expected.is_growing and bool(check.damage or check.faults or check.expected.has_changed_aborts)
     with log.io(f"checking {log.topic_partition}"):
         with log.lock:
             if _state(log, base_offset) != state:
@@ -134,6 +136,20 @@ def _apply(log: PartitionLog, state: _State, check: SegmentCheck) -> bool:
     return True
 
 
+def _mend_empty_end(log: PartitionLog, state: _State) -> None:
+    """An active segment without records has nothing to check, but takes no append while one of its files is gone."""
+    with log.io(f"checking {log.topic_partition}"), log.lock, log.files_lock:
+        if log.offline or (segment := log.active_segment) is not state.segment or segment.size:
+            return
+        paths = segment.path, segment.offset_index.path, segment.time_index.path
+        if not all(watched(os.path.exists, path) for path in paths):
+            logger.warning("%s: creating the missing files of the empty segment again", segment.path)
+            segment.reopen_files()
+            segment.become_active()
+            fsync_directory(log.directory)
+            log.env.files_rebuilt.mark()
+
+
 def _mend_files(log: PartitionLog, segment: LogSegment, check: SegmentCheck) -> None:
     expected = check.expected
     seal = expected.seal
@@ -142,7 +158,7 @@ def _mend_files(log: PartitionLog, segment: LogSegment, check: SegmentCheck) -> 
         seal = Seal(segment.size, expected.offsets.stop, aborts, segment.max_timestamp.timestamp)
     elif not check.damage and not segment.records.dirty:
         seal = check.seal
-    if check.damage or check.rebuilt or segment.broken:
+    if check.damage or check.faults or segment.broken:
         segment.reopen_files()
     if not check.damage:  # a good copy may have taken the place of a damaged file
         segment.records.size = check.seal.size

@@ -17,7 +17,7 @@ from odradek.log.files.file_range import OpenFile
 from odradek.log.files.file_records import MAX_FILE_SIZE
 from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, offset_file
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
-from odradek.log.partition._index_checks import AbortCheck, OffsetIndexCheck, TimeIndexCheck
+from odradek.log.partition._index_checks import MISSING, AbortCheck, OffsetIndexCheck, TimeIndexCheck
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.timer._disk import watched
 
@@ -56,7 +56,7 @@ class SegmentCheck:
         self.broken: list[range] = []
         """The positions of the damage."""
         self.faults: dict[str, str] = {}
-        """What is wrong with an index, by its suffix."""
+        """What is wrong with an index, or with a `.log` file that had no records, by its suffix."""
         self.rebuilt: dict[str, bytes] = {}
         """The content that an index should get: one with a fault, or one that must lead a reader past damage."""
         self.epochs: list[EpochEntry] = []
@@ -102,6 +102,8 @@ class SegmentCheck:
                 self._note_intact(found)
             yield found
         self._compare(size, scan.headers)
+        if file.fd < 0 and not self.damage:
+            self.faults[LOG_SUFFIX] = MISSING
         undecided += [aborts.first_open] * (len(self.damage) - len(undecided))
         self.open_transactions = aborts.open
         aborts_sum = zlib.crc32(stored[TXN_INDEX_SUFFIX] or b"")

@@ -283,3 +283,30 @@ def test_recorded_damage_outlasts_the_seal_that_showed_it(tmp_path):
     broker.scrub()
     assert [each[:3] for each in damage_of(broker.log)] == [found[:3]]
     broker.manager.shutdown()
+
+
+@pytest.mark.parametrize("suffix", [".log", ".index", ".timeindex"])
+@pytest.mark.parametrize("is_active", [False, True])
+def test_a_lost_file_of_an_empty_segment_is_created_again(tmp_path, is_active, suffix):
+    broker = Broker(tmp_path)
+    broker.write(2)
+    log, (records, _) = broker.log, broker.consume()
+    empty = log.roll()
+    if not is_active:  # as compaction leaves it
+        append_as_leader(log, build_batch([Record(0, 1000, b"key", b"superseded")]), 0, AppendOrigin.CLIENT)
+        log.roll()
+        empty.truncate_to(0)
+        empty.become_inactive()
+        broker.write(1, first=2)
+    broker.settle()
+    empty.close_handles()
+    path = Path(empty.path).with_suffix(suffix)
+    path.unlink()
+    log.env.on_suspicion(TP, empty.base_offset)
+    broker.settle()
+    assert path.exists()
+    broker.write(3, first=2 if is_active else 3)
+    found, passed = broker.consume()
+    assert (found.items() > records.items(), passed, log.damage) == (True, set(), ())
+    broker.manager.shutdown()
+    assert errors(tmp_path) == []
