@@ -1,7 +1,7 @@
 """Puts records from another copy of a log in the place of damaged segments.
 
 1. New segments are written under `.cleaned` names and synced. They get their indexes from a replay of the producers.
-2. The damaged bytes are copied to `.salvaged` files.
+2. The damaged bytes are copied to `.salvaged` files, and so are segments with records that the new ones should have.
 3. If the log's producer state was made without the damaged batches, it is made again, with what follows from it.
 4. The cleaner's swap puts the new segments in place. Only after its first step does a seal go, which may be all that
    shows a loss.
@@ -15,19 +15,23 @@ from __future__ import annotations
 import errno
 import logging
 import os
-from collections.abc import Iterable, Iterator
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
 from itertools import pairwise
 
 from odradek.log.cleaner.output import new_cleaned_segment, write_batch
 from odradek.log.cleaner.swap import replace_segments
+from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, LogError
+from odradek.log.files._batch_scan import intact_in
 from odradek.log.files._seals import UNKNOWN, Seal, unseal, write_seal
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.names import CLEANED_SUFFIX, SWAP_SUFFIX
 from odradek.log.files.salvage import _salvage_range
 from odradek.log.files.segment import LogSegment, delete_segment_files
+from odradek.log.management._lacking_records import lacking_offsets
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._producer_replay import (
     _intact_batches,
@@ -117,14 +121,20 @@ class Splice:
         self.offsets = range(first_base_offset, end_offset)
         self._new: list[LogSegment] = []
         self._check_unchanged()
-        space, needed = watched(os.statvfs, log.parent_dir), sum(each.size for each in self.old)
-        if space.f_bavail * space.f_frsize < needed:  # a full disk would take the other partitions offline
-            raise OSError(errno.ENOSPC, f"the repair needs {needed} bytes of free space", log.parent_dir)
+        self._check_space(self.old)
 
     def run(
-        self, batches: Iterable[Batch], swapping: AbstractContextManager[object], *, is_mixed: bool = False
+        self,
+        batches: Iterable[Batch],
+        swapping: AbstractContextManager[object],
+        *,
+        is_mixed: bool = False,
+        on_lacking: Callable[[int], None] | None = None,
     ) -> None:
         """`swapping` is entered around the swap. `is_mixed`: the batches are of differently compacted copies.
+
+        With `on_lacking`, they are compared with the intact ones that they replace. If they lack records, it is told
+        how many, and may raise to refuse them.
 
         Raises what `batches` raises, `LogError`, and `OSError` if the new files cannot be written. The log is then as
         before, unless its directory has failed.
@@ -137,6 +147,8 @@ class Splice:
             stack.callback(self._discard_unused)
             producers = log.reading(lambda: producers_before(log, self.offsets.start))
             self._write(verified(batches, self.offsets), producers)
+            if on_lacking is not None:
+                self._keep_lacking(on_lacking)
             self._set_aside()
             if not self._is_stored(producers, is_mixed):
                 self._rebuild_later_state(producers)
@@ -152,6 +164,11 @@ class Splice:
         is_same = all(segments.get(each.base_offset) is each for each in self.old) and segments.get(self.offsets.stop)
         if not (self.old and is_same) or log.offline or (log.directory, log.local.truncations) != self._basis:
             raise LogChangedError(f"{log.topic_partition} has changed during its repair")
+
+    def _check_space(self, copied: Iterable[LogSegment]) -> None:
+        space, needed = watched(os.statvfs, self._log.parent_dir), sum(each.size for each in copied)
+        if space.f_bavail * space.f_frsize < needed:  # a full disk would take the other partitions offline
+            raise OSError(errno.ENOSPC, f"the repair needs {needed} bytes of free space", self._log.parent_dir)
 
     def _write(self, batches: Iterable[Batch], producers: ProducerStateManager) -> None:
         """A segment of a compacted log is split where another copy has more than fits."""
@@ -176,6 +193,29 @@ class Splice:
         now_ms = log.env.clock.wall_ms()
         self._new.append(new_cleaned_segment(log.directory, base_offset, log.config, now_ms, log.env.bound))
         return self._new[-1]
+
+    def _keep_lacking(self, on_lacking: Callable[[int], None]) -> None:
+        log, segments = self._log, self._log.local.segments
+        after = [*self._new, *segments.from_floor(self.offsets.stop)]
+        lacking = lacking_offsets(
+            self._intact_old(),
+            lambda: (found.batch for each in after for found in intact_in(each.records, each.base_offset)),
+            (txn for each in (*self.old, *after) for txn in each.aborted_txns(0, MAX_INT64)[0]),
+            range(log.log_start_offset, max(self.offsets.stop, log.last_stable_offset)),
+        )
+        counts = Counter(segments.floor(offset) for offset in lacking)
+        self._check_unchanged()
+        if counts:
+            on_lacking(counts.total())
+            kept = [each for each in self.old if each in counts]
+            self._check_space(kept)
+            for segment in kept:
+                _salvage_range(segment.records, range(segment.size))
+
+    def _intact_old(self) -> Iterator[Batch]:
+        for segment in self.old:
+            if (check := inspect_segment(self._log, segment.base_offset)) is not None:
+                yield from intact_batches(segment, check)
 
     def _set_aside(self) -> None:
         damaged = {each.segment for each in self._log.damage}

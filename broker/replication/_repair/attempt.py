@@ -3,7 +3,7 @@
 | The log | What is fetched |
 |---|---|
 | Is not compacted | The damaged offsets, from any replicas that have them, or from the remote store |
-| Is compacted, and an ISR member has no damage | All closed segments from that replica |
+| Is compacted, and an ISR member has no damage | All closed segments, from the one that lacks the fewest records |
 | Is compacted, and all have damage | The damaged offsets, from ISR members whose compaction waits for the others |
 
 A mix of two compactions can revive keys, unless each kept its tombstones until the other had compacted past them.
@@ -16,7 +16,7 @@ import heapq
 import logging
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from tempfile import SpooledTemporaryFile
 from typing import IO
 
@@ -31,6 +31,7 @@ from odradek.log.partition._scrubbing import scrub_segment
 from odradek.log.partition._segment_check import SegmentCheck
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import LOG_OVERHEAD
+from odradek.timer.plurals import counted
 
 logger = logging.getLogger("broker.replication.repair")
 
@@ -38,6 +39,12 @@ _SPOOLED_BYTES = 16 << 20
 
 Checks = dict[tuple[int, int], SegmentCheck]
 """By the segment's base offset and the number of the log's truncations."""
+
+
+class _LackingError(NoCopyError):
+    def __init__(self, count: int) -> None:
+        super().__init__(f"the copy lacks {counted(count, 'record')}")
+        self.count = count
 
 
 class Attempt:
@@ -98,18 +105,32 @@ class Attempt:
         if last < 0 or first_end is None:
             return
         end = max([first_end, *(each for each in ends if each <= log.high_watermark)])
+        refused: list[tuple[int, Copy]] = []
+        failure = None
         for copy in copies:
-            splice = Splice(self._logs, log, segments.base_offsets()[0], end)
             try:
-                splice.run(self._copies.fetch(range(log.log_start_offset, end), [copy]), self._swapping())
-            except NoCopyError:
-                if copy is copies[-1]:
-                    raise
-            else:
-                logger.warning(
-                    "%s: repaired by fetching the log below offset %d from %s", log.topic_partition, end, copy.name
-                )
-                return
+                return self._fetch_below(end, copy, is_best=len(copies) == 1)
+            except _LackingError as error:
+                refused.append((error.count, copy))
+            except NoCopyError as error:
+                failure = error
+        if failure is not None:
+            raise failure
+        self._fetch_below(end, min(refused, key=itemgetter(0))[1], is_best=True)
+
+    def _fetch_below(self, end: int, copy: Copy, *, is_best: bool) -> None:
+        """Raises `_LackingError` if the copy lacks records of this one, unless there is no better."""
+        log, tp = self._log, self._log.topic_partition
+
+        def on_lacking(count: int) -> None:
+            logger.error("%s: %s lacks the newest record of %s", tp, copy.name, counted(count, "key"))
+            if not is_best:
+                raise _LackingError(count)
+
+        splice = Splice(self._logs, log, log.local.segments.base_offsets()[0], end)
+        batches = self._copies.fetch(range(log.log_start_offset, end), [copy])
+        splice.run(batches, self._swapping(), on_lacking=on_lacking)
+        logger.warning("%s: repaired by fetching the log below offset %d from %s", tp, end, copy.name)
 
     def _repair_segment(self, base_offset: int, copies: Sequence[Copy]) -> None:
         log = self._log

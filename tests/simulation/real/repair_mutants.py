@@ -75,6 +75,11 @@ def seals_are_never_synced(patch):
     patch.setattr(_damage, "sync_seals", lambda *_: None)
 
 
+@mutation(Invariant.COMPACTION, repairs.a_compacted_log_is_not_fetched_from_a_replica_that_lacks_its_keys)
+def a_compacted_source_is_trusted(patch):
+    patch.setattr(Splice, "_keep_lacking", lambda *_: None)
+
+
 @mutation(Invariant.GOOD_REPLICAS_LEAD, repairs.coordinators_load_again_after_a_repair_in_place)
 def a_failed_load_of_transactions_is_final(patch):
     patch.setattr(TransactionStateManager, "resume_load", lambda *_: False)

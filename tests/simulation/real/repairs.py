@@ -224,6 +224,52 @@ def a_repair_from_another_compaction_revives_no_key(site):
     site.check_all()
 
 
+def _lose_a_compacted_segment_silently(site, *numbers):
+    """The first, with its seal. Broker 1 has it intact, and damage in the next. Returns the segment's content."""
+    site.begin()
+    for key in range(6):
+        site.send(0, TABLE, (b"key %d" % key, b"x" * 300))
+        site.end(0)
+    site.cluster.runtime.run_for(2_500)
+    _pause_cleaning(site, *BROKERS)
+    for number in numbers:
+        first = site.log(number, TABLE).segments[0]
+        first.truncate_to(0)
+        _forget(site, number, TABLE, f"{first.base_offset:020d}.seal.deleted")
+    first, second = site.log(1, TABLE).segments[:2]
+    content = site.files(1, TABLE, "*.log")[0].read_bytes()
+    site.flip(1, TABLE, second.base_offset)
+    _scrub(site, TABLE, 1)
+    site.wait(lambda: site.files(1, TABLE, "*.salvaged"))
+    site.wait_repaired([1])
+    return content
+
+
+@script
+def a_compacted_log_is_not_fetched_from_a_replica_that_lacks_its_keys(site):
+    _lose_a_compacted_segment_silently(site, 2)
+    site.check_reads(1)
+    assert len(site.files(1, TABLE, "*.salvaged")) == 1
+
+
+@script
+def records_that_every_other_replica_lacks_are_salvaged(site):
+    content = _lose_a_compacted_segment_silently(site, 2, 3)
+    if content not in [each.read_bytes() for each in site.files(1, TABLE, "*.salvaged")]:
+        raise InvariantBroken(Invariant.KEPT_COPIES, "the last copy of a key's value is gone")
+
+
+@script
+def records_that_another_replica_has_compacted_away_are_not_salvaged(site):
+    _begin_with_keys_that_will_go(site)
+    _pause_cleaning(site, 1)
+    site.write(8)
+    _remove_the_keys(site)
+    bad = site.flip(1, TABLE, site.log(1, TABLE).segments[-2].base_offset)
+    site.check_all()
+    assert [each.read_bytes() for each in site.files(1, TABLE, "*.salvaged")] == [bad]
+
+
 @script
 def damage_that_only_a_seal_shows_outlasts_a_loss_of_power(site):
     """The file is an older version of itself: all its batches are intact."""
