@@ -103,7 +103,7 @@ class CheckpointFile(NamedFile, Generic[T]):
         self._format = format_entry
         self._parse = parse_entry
         self._log_directory = shared(log_directory or os.path.dirname(self.path))
-        self._lock = threading.Lock()
+        self._lock: threading.Lock | threading.RLock = threading.Lock()
 
     def create_if_absent(self) -> None:
         """Makes an empty file, as Kafka does when it opens a checkpoint for the first time."""

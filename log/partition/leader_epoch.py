@@ -87,6 +87,7 @@ class LeaderEpochCache:
         self._epochs: list[int] = []
         self._starts: list[int] = []
         if checkpoint is not None:
+            checkpoint._lock = self.write_lock  # a second one for the same file would only take memory
             for entry in checkpoint.read():
                 self._put(entry.epoch, entry.start_offset)
             self.is_dirty = False

@@ -69,6 +69,7 @@ class LogEnvironment:
         self.on_io_error = on_io_error
         self._failed_dirs: frozenset[str] = frozenset()
         """Lock-free: replaced as a whole."""
+        self._making_locks = RLock()
         self._revision = object()
         """Lock-free: replaced after the settings or the topic id of a log have changed."""
         self._records_starts = False
@@ -157,7 +158,7 @@ class LocalLog:
         self.env = env
         self.last_flushed_ms = env.clock.wall_ms()
         # A file counts as clean from the start of its sync, so a second flush has to wait for the first.
-        self._flush_lock = RLock()
+        self._flush_lock: RLock | None = None  # made at the first flush: thousands of logs are idle
         self._reads: RecentReads | None = None
         self.truncations = 0
         """Tells a flush, which holds no lock, that offsets may have other records than when it began."""
@@ -378,7 +379,9 @@ class LocalLog:
 
     def flush(self, offset: int) -> None:
         """fsync every segment with data between the recovery point and `offset`. Raises `OSError`."""
-        with self._flush_lock:
+        with self.env._making_locks:
+            lock = self._flush_lock = self._flush_lock or RLock()
+        with lock:
             flushed = self.segments.between(self.recovery_point, offset)
             new_name = False
             for segment in flushed:

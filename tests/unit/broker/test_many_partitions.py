@@ -87,7 +87,7 @@ def test_no_partition_waits_for_a_disk_and_the_cost_of_each_is_the_same(
 
 
 LIMIT_BYTES = 4200
-"""3,790 were counted with CPython 3.11."""
+"""4,000 were counted with CPython 3.11, and 100 more in a process that has run other tests."""
 
 
 def test_an_idle_partition_takes_so_much_of_a_broker_and_no_more(
