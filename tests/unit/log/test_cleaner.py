@@ -533,7 +533,7 @@ def test_an_io_error_takes_the_directory_offline_and_loses_nothing(harness: Harn
 
 @pytest.mark.parametrize("crash_at", [None, "swap", "deleted", "renamed"])
 def test_a_segment_that_spans_too_much_is_split_and_then_cleaned(harness: Harness, crash_at: str | None) -> None:
-    """Old brokers could leave such a segment; with a clean stop and its indexes in place it is not split at load."""
+    """Old brokers could leave such a segment; closed, and with its indexes in place, it is not split at load."""
     offsets = [0, 10, 2**31 + 5, 2**31 + 6, 2**32 + 9]
     data = [
         build_batch([Record(offset, 1_000, b"k%d" % (number % 2), b"%d" % offset)], base_offset=offset)
@@ -542,10 +542,9 @@ def test_a_segment_that_spans_too_much_is_split_and_then_cleaned(harness: Harnes
     harness.partition_dir.mkdir()
     for suffix, content in ((".log", b"".join(data)), (".index", b""), (".timeindex", struct.pack(">qi", 1_000, 0))):
         (harness.partition_dir / f"{0:020d}{suffix}").write_bytes(content)
+        (harness.partition_dir / f"{offsets[-1] + 1:020d}{suffix}").touch()
     log = _open(harness)
-    assert [segment.has_overflow for segment in log.segments] == [True]
-    log.roll()
-    log.update_high_watermark(log.log_end_offset)
+    assert [segment.has_overflow for segment in log.segments] == [True, False]
 
     class Crash(Exception):
         pass
