@@ -25,7 +25,7 @@ from odradek.spark_jobs.segment_files import SegmentsError, local_directory, par
 from odradek.timer.plurals import counted
 
 MAX_FINDINGS_PER_PARTITION = 200
-_POSITION = re.compile(r"^position (\d+)\b")
+_POSITION = re.compile(r"(?:^|: |\()position (\d+)\b")
 
 
 def audit_partition(name: str, directories: Sequence[str]) -> Iterator[dict[str, Any]]:
@@ -88,7 +88,7 @@ def _row(
 
 def _where(path: str, message: str) -> tuple[int | None, int | None]:
     """Position and base offset of the batch that a finding is about, when it is about one."""
-    match = _POSITION.match(message)
+    match = _POSITION.search(message)
     if match is None or not path.endswith(".log"):
         return None, None
     position = int(match[1])
