@@ -120,7 +120,7 @@ def of_scaling(found: dict[str, Any]) -> Iterator[Row]:
                 yield Row(name, unit, values, more_is_better=unit in RATES, flags=flags)
 
 
-BUDGET_S = 16 * 60
+BUDGET_S = 40 * 60
 """For the default parts together."""
 
 _QUICK = ("--quick", "--targets", "odradek")

@@ -217,6 +217,7 @@ def test_fetcher_state() -> None:
     """Partitions are added, removed and looked at while a round is under way."""
     asked: list[int] = []
     log: Any = SimpleNamespace(latest_epoch=3, log_start_offset=0, recorded_start=0, high_watermark=5, log_end_offset=5)
+    log.env = SimpleNamespace(disks=SimpleNamespace(stalled=()))
     partition = SimpleNamespace(log=log, _completeness=Completeness())
     here: Any = SimpleNamespace(get_log=lambda tp: log, log_of=lambda *_: log, get=lambda tp: partition)
 
