@@ -12,7 +12,10 @@ from urllib.request import urlopen
 
 import pytest
 
+from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.requests._stall_gate import MAX_WAITING_BYTES
+from odradek.broker.share.persister import ShareKey
+from odradek.broker.share.state.keys import _partition
 from odradek.dev.processes import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -292,10 +295,22 @@ def shared(member):
     return member.connection.receive_response().responses[0].partitions[0]
 
 
-def test_share_requests_of_the_same_turn_are_served(site):
+def share_members_with_state_in(cluster, topic, directory):
+    """Two of a group whose state of the topic is in the victim's first or second log directory."""
+    while True:
+        members = share_members(cluster, topic, 2)
+        count = sum(len(list(each.glob(f"{SHARE_TOPIC}-*"))) for each in cluster.victim.log_dirs)
+        number = _partition(ShareKey(members[0].group, members[0].topic_id, 0), count)
+        if cluster.victim.replica(SHARE_TOPIC, number).parent == cluster.victim.log_dirs[directory]:
+            return members
+
+
+@pytest.mark.parametrize("state_directory", [0, 1])
+def test_share_requests_of_the_same_turn_are_served(site, state_directory):
     cluster = site(settings=NEVER_STALLED | KAFKA4)
     broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
-    (stuck,), (before, after) = share_members(cluster, slow, 1), share_members(cluster, healthy, 2)
+    (stuck,) = share_members(cluster, slow, 1)
+    before, after = share_members_with_state_in(cluster, healthy, state_directory)
     assert not write(broker, slow).error_code
     assert not write(broker, healthy).error_code
     broker.pause()  # so that one turn reads them all
@@ -306,8 +321,9 @@ def test_share_requests_of_the_same_turn_are_served(site):
     broker.resume()
     cluster.wait_hanging()
     assert ranges(shared(after)) == [(1, 1, 1)]
-    # The group's state may be in either directory.
-    assert shared(before).acknowledge_error_code in (ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    if state_directory == 0:  # the acknowledgement needs the hung directory
+        cluster.disk.recover()
+    assert shared(before).acknowledge_error_code == ErrorCode.NONE
     cluster.disk.recover()
     assert ranges(shared(stuck)) == [(1, 1, 1)]
 
