@@ -141,6 +141,8 @@ def plan_rebuild(store: Store, place: Place, now_ms: int) -> Rebuild:
     usable = unexplained(names, displaced, intent)
     if is_outdated or uploaded_after(store, place, names, old, intent):
         usable += intent.uploads  # they may have been committed since
+        # If the intent has gone back too, only the objects show that retention has moved on.
+        is_outdated |= not all(_is_finished(store, place, each.name) for each in old.segments[:1])
     if is_outdated:
         lowest = min((base_offset_of(name) or 0 for name in usable), default=old.end_offset)
         start = intent.log_start_offset if intent.revision else max(old.log_start_offset, lowest)
@@ -196,9 +198,16 @@ class _Chain:
         segment = self._known.get(name)
         if segment is None:
             return describe(self._store, self._place, name, self._now_ms)
+        if not _is_finished(self._store, self._place, name):
+            return None
         alone = replace(self._old, segments=(segment,), pages=())
         start = max(segment.base_offset, alone.log_start_offset)
         return Described(segment, replace(alone, log_start_offset=start).with_epochs(alone.epochs).epochs)
+
+
+def _is_finished(store: Store, place: Place, name: str) -> bool:
+    """False for a segment whose deletion has begun, which an outdated manifest does not know."""
+    return {place.key(name, INDEX_FILE), place.key(name, SNAPSHOT_FILE)}.issubset(store.keys(place.key(name)))
 
 
 def _reaching(manifest: Manifest, offset: int) -> Manifest:

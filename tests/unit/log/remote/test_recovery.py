@@ -101,6 +101,20 @@ def test_a_rebuild_reports_the_offsets_that_it_cannot_find(replica, position, ga
     assert a.remote_values() == [value for offset, value in enumerate(values(0, 0, 6)) if offset not in gap]
 
 
+@pytest.mark.parametrize("is_finished", [True, False])
+def test_a_rebuild_lists_no_segment_that_was_deleted_after_the_manifest_and_intent_were_copied(replica, is_finished):
+    a = replica().lead(0).write(2, 2).upload()
+    earlier = {key: a.store.objects[key] for key in (a.place.manifest_key, a.place.intent_key)}
+    a.write(2, 2).upload()
+    if is_finished:
+        remove_segment(a, 0)
+    else:
+        a.store.delete([a.place.key(a.stored.segments[0].name, INDEX_FILE)])
+    a.store.objects |= earlier
+    assert rebuild(a).gaps == [range(2)]
+    assert a.remote_values() == values(0, 2, 8)
+
+
 def test_an_upload_counts_if_the_manifest_is_taken_back_before_its_commit_is_noted(replica):
     a = replica().lead(0).write(2).upload().write(2)
     earlier = a.store.objects[a.place.manifest_key]
