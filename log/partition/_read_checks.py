@@ -4,7 +4,7 @@
 |---|---|
 | Were appended in the last two seconds, so they have not come from the disk | None |
 | Are older | The header fields that the reader's checksum does not cover |
-| Are asked for again, as by a consumer or follower that has rejected them | The checksums too |
+| Are asked for again, as by a consumer or follower that has rejected them | The checksums too; less often once passed |
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from odradek.log.records.old_formats import iter_entries
 
 _MARK_MS = 1_000
 _REPEAT_MS = 200
+_PASSED_MS = 5_000
 _REMEMBERED_READS = 32
 _REPEATED_BYTES = 1 << 22
 
@@ -25,12 +26,13 @@ _REPEATED_BYTES = 1 << 22
 class RecentReads:
     """Of one log. Lock-free: a lost update means one check more or one check later."""
 
-    __slots__ = ("_mark", "_times")
+    __slots__ = ("_due", "_mark")
 
     def __init__(self, now_ms: int, end_offset: int) -> None:
         self._mark = now_ms, end_offset
         """The offsets from this one on were appended after this time."""
-        self._times: dict[int, int] = {}
+        self._due: dict[int, int] = {}
+        """From when on a read at an offset counts as repeated."""
 
     def is_fresh(self, offset: int, end_offset: int, now_ms: int) -> bool:
         marked_ms, marked_offset = self._mark
@@ -39,12 +41,13 @@ class RecentReads:
         return offset >= marked_offset and now_ms - marked_ms <= 2 * _MARK_MS
 
     def is_repeated(self, offset: int, now_ms: int) -> bool:
-        if len(self._times) >= _REMEMBERED_READS:
-            self._times = {}
-        if now_ms - self._times.setdefault(offset, now_ms) < _REPEAT_MS:
-            return False
-        self._times[offset] = now_ms
-        return True
+        if len(self._due) >= _REMEMBERED_READS:
+            self._due = {}
+        return now_ms >= self._due.setdefault(offset, now_ms + _REPEAT_MS)
+
+    def passed(self, offset: int, now_ms: int) -> None:
+        """The checksums were right, so those who ask again are other readers."""
+        self._due[offset] = now_ms + _PASSED_MS
 
 
 def checked_size(

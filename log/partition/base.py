@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import (
+    CorruptRecordError,
     NoDescriptorError,
     StorageError,
     _LostFileError,
@@ -211,21 +212,24 @@ class LogBase:
     def reading(self, work: Callable[[], T]) -> T:
         """Run `work`, which reads without the lock.
 
-        A file may be renamed or removed under its feet: then it gets a second chance when that is over.
+        A file may be renamed, removed or cut under its feet, which looks like a loss or like damage. So it gets a
+        second chance when that is over, and another for each cut that comes in between.
         """
-        try:
-            return work()
-        except FileNotFoundError:
+        cuts = None
+        while True:
+            try:
+                return work()
+            except (FileNotFoundError, CorruptRecordError) as error:
+                if cuts == self.local.truncations:
+                    if isinstance(error, CorruptRecordError):
+                        raise
+                    raise self.access_error(f"reading {self.topic_partition}", error) from error
+            except OSError as error:
+                raise self.access_error(f"reading {self.topic_partition}", error) from error
             with self.lock:
-                pass
+                cuts = self.local.truncations
             if self.offline:
-                raise self.offline_error() from None
-        except OSError as error:
-            raise self.access_error(f"reading {self.topic_partition}", error) from error
-        try:
-            return work()
-        except OSError as error:
-            raise self.access_error(f"reading {self.topic_partition}", error) from error
+                raise self.offline_error()
 
     @contextmanager
     def io(self, what: str) -> Iterator[None]:

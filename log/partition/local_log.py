@@ -322,6 +322,7 @@ class LocalLog:
             raise CorruptRecordError(f"{self.topic_partition} is damaged at offset {stop}")
         if reads.is_repeated(offset, now):
             check_checksums(records)
+            reads.passed(offset, now)
 
     def _suspect(self, segment: LogSegment, error: LogError) -> CorruptRecordError:
         self.env.on_suspicion(self.topic_partition, segment.base_offset)

@@ -176,39 +176,22 @@ class PartitionLog(LogOffsets, LogDurability):
                 f"{self.topic_partition}: offset {start_offset} is below the log start offset {self.log_start_offset}"
             )
         committed = isolation == _TXN_COMMITTED
-        limit, epoch_at = self.read_limit(isolation), self.leader_epoch_cache.epoch_at
         stop = readable_until(self, start_offset, is_committed=committed) if self.damage else MAX_INT64
         try:
-            return self.local.read(
-                start_offset,
-                max_length,
-                limit,
-                min_one_message=min_one_message,
-                include_aborted=committed,
-                stop=stop,
-                epoch_at=epoch_at,
-            )
-        except FileNotFoundError:
-            try:
-                return self.reading(
-                    lambda: self.local.read(
-                        start_offset,
-                        max_length,
-                        limit,
-                        min_one_message=min_one_message,
-                        include_aborted=committed,
-                        stop=stop,
-                        epoch_at=epoch_at,
-                    )
+            return self.reading(
+                lambda: self.local.read(
+                    start_offset,
+                    max_length,
+                    self.read_limit(isolation),
+                    min_one_message=min_one_message,
+                    include_aborted=committed,
+                    stop=stop,
+                    epoch_at=self.leader_epoch_cache.epoch_at,
                 )
-            except OffsetOutOfRangeError:
-                self._check_is_local(start_offset)
-                raise
+            )
         except OffsetOutOfRangeError:
             self._check_is_local(start_offset)
             raise
-        except OSError as error:
-            raise self.access_error(f"reading {self.topic_partition} from offset {start_offset}", error) from error
 
     def _check_is_local(self, offset: int) -> None:
         local_start = self.local_log_start_offset

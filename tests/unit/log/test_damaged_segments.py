@@ -7,6 +7,8 @@ import pytest
 
 from odradek.broker.coordinator.internal_topic import read_batches
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files.segment import LogSegment
+from odradek.log.partition.truncation import truncate_to
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, iter_records
@@ -104,6 +106,43 @@ def test_a_read_passes_over_what_compaction_has_removed(harness, log):
     for offset in range(5):
         records = log.read(offset, 1, min_one_message=True).records
         assert next(iter_entries(records.read())).base_offset == 5
+
+
+def read_from(log, offset):
+    records = log.read(offset, 10_000).records
+    try:
+        return records.read()
+    finally:
+        records.release()
+
+
+def test_checksums_that_have_passed_rest_and_those_that_fail_do_not(harness, log):
+    for _ in range(2):
+        intact = read_from(log, 0)
+        harness.clock.advance(200)
+    with flipped(log.segments[0].path, HEADER_SIZE + 3, 0x01):
+        assert read_from(log, 0) != intact
+        harness.clock.advance(5000)
+        for _ in range(2):
+            with pytest.raises(CorruptRecordError):
+                read_from(log, 0)
+
+
+@pytest.mark.parametrize("cuts", [1, 3])
+def test_cuts_under_a_reader_are_no_damage(log, monkeypatch, cuts):
+    ends, search = [8, 10, 11][:cuts], LogSegment.translate_offset
+
+    def search_during_a_cut(segment, offset):
+        if not ends:
+            return search(segment, offset)
+        with monkeypatch.context() as patch:
+            patch.setattr(LogSegment, "translate_offset", search)
+            truncate_to(log, ends.pop())
+        raise CorruptRecordError("the file ends early")
+
+    monkeypatch.setattr(LogSegment, "translate_offset", search_during_a_cut)
+    assert next(iter_entries(read_from(log, 1))).base_offset == 1
+    assert not ends
 
 
 def transaction(log, value, how, sequence):
