@@ -11,9 +11,11 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.broker.replication.leader_appender import _Write
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
@@ -67,12 +69,15 @@ def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None
         if complete:
             call.respond(WriteTxnMarkersResponse(markers=_results(zip(markers, results, strict=True))))
 
-    for index, marker in enumerate(markers):
-        _append(call, marker, lambda errors, index=index: finish(index, errors))  # type: ignore[misc]
+    writes = [_write_of(call, marker, partial(finish, index)) for index, marker in enumerate(markers)]
+    timeout_ms = broker.config.get_int("request.timeout.ms")
+    broker.replica_manager.appender._append_writes(
+        timeout_ms, ALL_REPLICAS, writes, AppendOrigin.COORDINATOR, allows_internal=True
+    )
     return None
 
 
-def _append(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finish: Finish) -> None:
+def _write_of(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finish: Finish) -> _Write:
     broker = call.broker
     kind = ControlType.COMMIT if marker.transaction_result else ControlType.ABORT
     content = EndTxnMarker(kind, marker.coordinator_epoch)
@@ -84,9 +89,6 @@ def _append(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finis
             errors[tp] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         else:
             entries[tp] = batch
-    if not entries:
-        finish(errors)
-        return
 
     def appended(appends: Mapping[TopicPartition, PartitionAppendResult]) -> None:
         for tp, result in appends.items():
@@ -99,15 +101,7 @@ def _append(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finis
         else:
             finish(errors)
 
-    broker.replica_manager.append_records(
-        broker.config.get_int("request.timeout.ms"),
-        ALL_REPLICAS,
-        entries,
-        AppendOrigin.COORDINATOR,
-        appended,
-        internal_topics_allowed=True,
-        transaction_version=marker.transaction_version,
-    )
+    return _Write(entries, appended, {}, marker.transaction_version)
 
 
 def _partitions(marker: WritableTxnMarker) -> list[TopicPartition]:

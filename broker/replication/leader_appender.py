@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
+from odradek.broker.replication._append_refusals import refusal_of
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
@@ -18,7 +19,8 @@ from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
 from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records._append_types import DELTA, CheckedBatch, drop_frames
+from odradek.log.producers.producer_entry import VerificationGuard
+from odradek.log.records._append_types import DELTA, MEMORY, CheckedBatch, drop_frames
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -29,6 +31,15 @@ _NONE: Final = ErrorCode.NONE
 _REPLICATED: Final = True, _NONE
 _PRODUCER_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID})
 """With these errors a producer is told the log start offset, which shows whether retention has removed its records."""
+
+
+class _Write(NamedTuple):
+    """Records for several partitions, whose results go to one callback. See `ReplicaManager.append_records`."""
+
+    entries: Mapping[TopicPartition, Any]
+    callback: ProduceCallback
+    guards: Mapping[TopicPartition, VerificationGuard]
+    transaction_version: int
 
 
 class LeaderAppender:
@@ -58,6 +69,36 @@ class LeaderAppender:
         run = Run.of(group, origin, self._log_for(tp, partition))
         self._append_run(tp, run, partition)
         return run.settle() >= 0, run.log_start_offset
+
+    def _append_writes(
+        self, timeout_ms: int, required_acks: int, writes: Sequence[_Write], origin: AppendOrigin, allows_internal: bool
+    ) -> None:
+        """Append with one run for each partition, and acknowledge each write. A sender is its place in `writes`."""
+        sent: dict[TopicPartition, dict[int, Any]] = {}
+        for number, write in enumerate(writes):
+            for tp, records in write.entries.items():
+                sent.setdefault(tp, {})[number] = records
+        versions = {number: write.transaction_version for number, write in enumerate(writes)}
+        guarded = [(number, write.guards) for number, write in enumerate(writes) if write.guards]
+        results: list[dict[TopicPartition, PartitionAppendResult]] = [{} for _ in writes]
+        are_replicated = True
+        for tp, batches in sent.items():
+            if (refusal := refusal_of(tp.topic, required_acks, allows_internal)) is not None:
+                for number, records in batches.items():
+                    results[number][tp] = self.refuse(tp, refusal, len(records))
+                continue
+            run = Run(origin, lambda _: required_acks == -1)
+            run.guards, run.transaction_versions = {number: guards.get(tp) for number, guards in guarded}, versions
+            are_replicated &= self._append_records(tp, run, batches.items())
+            for number in batches:
+                result = results[number][tp] = self._result_of(run, number)
+                if run.batches[number][MEMORY] and not result.error:
+                    result.conversion = run.info(number).conversion
+        for write, of_write in zip(writes, results, strict=True):
+            if are_replicated:
+                write.callback(of_write)
+            else:
+                self.acknowledge(timeout_ms, required_acks, of_write, write.callback)
 
     def _append_records(self, tp: TopicPartition, run: Run, sent: Iterable[tuple[Any, Any]]) -> bool:
         """`_append_run` for senders and their records, which are checked here."""

@@ -11,7 +11,6 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication import partition_reads
-from odradek.broker.replication._append_refusals import refusal_of
 from odradek.broker.replication._fetch_reads import read_entries
 from odradek.broker.replication._peers import Peers
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteTier, remote_tier_of
@@ -22,7 +21,7 @@ from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
 from odradek.broker.replication.isr.changes import _check_front, _release_eligible, maybe_shrink_isr
-from odradek.broker.replication.leader_appender import LeaderAppender
+from odradek.broker.replication.leader_appender import LeaderAppender, _Write
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs._doubts import Doubts
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
@@ -39,7 +38,6 @@ from odradek.broker.replication.results import (
     FetchEntry,
     FetchParams,
     LogReadResult,
-    PartitionAppendResult,
 )
 from odradek.broker.replication.waiting._delayed_remote_fetch import DelayedRemoteFetch, choose_downloads
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
@@ -47,10 +45,8 @@ from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, Fetch
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.management.manager import LogManager
-from odradek.log.partition._leader_appends import Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
-from odradek.log.records._append_types import MEMORY
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -330,22 +326,8 @@ class ReplicaManager:
 
         Purgatory checks that the append calls for are put on the action queue: the caller may hold locks.
         """
-        appender, are_replicated = self.appender, True
-        results: dict[TopicPartition, PartitionAppendResult] = {}
-        for tp, records in entries.items():
-            if (refusal := refusal_of(tp.topic, required_acks, internal_topics_allowed)) is not None:
-                results[tp] = appender.refuse(tp, refusal, len(records))
-                continue
-            run = Run(origin, lambda _: required_acks == ALL_REPLICAS)
-            run.guards, run.transaction_versions = guards or {}, {tp: transaction_version}
-            are_replicated &= appender._append_records(tp, run, ((tp, records),))
-            result = results[tp] = appender._result_of(run, tp)
-            if run.batches[tp][MEMORY] and not result.error:
-                result.conversion = run.info(tp).conversion
-        if are_replicated:
-            callback(results)
-        else:
-            appender.acknowledge(timeout_ms, required_acks, results, callback)
+        write = _Write(entries, callback, guards or {}, transaction_version)
+        self.appender._append_writes(timeout_ms, required_acks, [write], origin, internal_topics_allowed)
 
     # ------------------------------------------------------------------ fetch
 

@@ -275,7 +275,8 @@ def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader
                         _answer_duplicate(run, sender, offset, leader_epoch, earlier)
                         continue
                     continued[producer] = None
-                    room = 0 if changes.completed else room  # an abort is indexed with the state right after it
+                    if changes.completed and changes.completed[-1].is_aborted:
+                        room = 0  # it is indexed with the state right after it
         except Exception as error:
             run.aside[sender] = _storage_error(log, error)
             continue

@@ -104,9 +104,13 @@ class LogOffsets(LogBase):
         unstable = self._first_unstable
         if unstable is None or unstable.message_offset >= mark.message_offset:
             return mark
-        if unstable.segment_base_offset < 0:
-            unstable = self._metadata_of(unstable.message_offset)
-        return unstable
+        if unstable.segment_base_offset >= 0:
+            return unstable
+        with self.lock:
+            placed = self._metadata_of(unstable.message_offset)
+            if self._first_unstable is unstable:
+                self._first_unstable = placed
+            return placed
 
     @property
     def last_stable_offset_lag(self) -> int:
@@ -114,15 +118,15 @@ class LogOffsets(LogBase):
         return self.high_watermark - self.last_stable_offset
 
     def update_first_unstable_offset(self) -> None:
-        """Take over the oldest undecided transaction's offset from the producer state."""
+        """Take over the oldest undecided transaction's offset from the producer state. A reader looks up its place."""
         offset = self.producers.first_unstable_offset
         if offset is None:
             self._first_unstable = None
             return
         offset = max(offset, self.log_start_offset)
         known = self._first_unstable
-        if known is None or known.message_offset != offset or known.segment_base_offset < 0:
-            self._first_unstable = self._metadata_of(offset)
+        if known is None or known.message_offset != offset:
+            self._first_unstable = LogOffsetMetadata(offset)
 
     def _metadata_of(self, offset: int) -> LogOffsetMetadata:
         return self.reading(lambda: self.local.offset_metadata(offset))

@@ -110,9 +110,9 @@ class PartitionLog(LogOffsets, LogDurability):
             for update in updates.values():
                 producers.update(update)
             for txn in completed:
-                # With the LSO as it is without this transaction: it goes into the index before the txn is closed.
-                stable = producers.last_stable_offset(txn)
                 if txn.is_aborted:
+                    # With the LSO as it is without this transaction: it goes into the index before the txn is closed.
+                    stable = producers.last_stable_offset(txn)
                     self.active_segment.txn_index.append(
                         AbortedTxn(txn.producer_id, txn.first_offset, txn.last_offset, stable)
                     )

@@ -39,13 +39,15 @@ def offsets_batch(
         if (rest := value[_REST:]) != last_rest or topic != last_topic or delta in _LONGER_DELTAS:
             last_topic, last_rest = topic, rest
             first = offset_value(value, version)
-            start, key, middle, pack, width, end_at = layout_of(
-                group_id, topic, first[:_OFFSET_AT], len(first), len(delta)
-            )
+            start, key, middle, pack, end_at = layout_of(group_id, topic, first[:_OFFSET_AT], len(first), len(delta))
             end = first[end_at:] + b"\0"  # no headers
-        parts += start, delta, key, pack(index, middle, value.offset, value.leader_epoch)[:width], end
+        parts.append(pack(start, delta, key, index, middle, value.offset, value.leader_epoch, end))
     # The sequence 0 is what Kafka's coordinator writes in batches of offsets.
     return _plain_batch(b"".join(parts), len(offsets), now_ms, 0, codec)
+
+
+_Pack = Callable[[bytes, bytes, bytes, int, bytes, int, int, bytes], bytes]
+"""A record, from `start`, the offset delta, `key`, partition, `middle`, offset, leader epoch and the end."""
 
 
 class _Layout(NamedTuple):
@@ -57,10 +59,7 @@ class _Layout(NamedTuple):
     """The key's length, and the key up to its partition."""
     middle: bytes
     """The value's length and version."""
-    pack: Callable[[int, bytes, int, int], bytes]
-    """Takes the partition, `middle`, the offset and the leader epoch."""
-    width: int
-    """How many of the packed bytes the version has."""
+    pack: _Pack
     end_at: int
     """Where the rest of the value begins."""
 
@@ -69,10 +68,11 @@ def _layout(group_id: str, topic: str, version: bytes, value_size: int, delta_si
     key = keys.offset(group_id, TopicPartition(topic, 0))
     key, value_length = encode_varint(len(key)) + key, encode_varint(value_size)
     length = 2 + delta_size + len(key) + len(value_length) + value_size + 1
-    middle, numbers = value_length + version, 12 if version >= b"\0\3" else 8
-    pack = Struct(f">i{len(middle)}sqi").pack
-    start = encode_varint(length) + b"\0\0"
-    return _Layout(start, key[:-4], middle, pack, 4 + len(middle) + numbers, _OFFSET_AT + numbers)
+    start, key, middle = encode_varint(length) + b"\0\0", key[:-4], value_length + version
+    has_epoch = version >= b"\0\3"
+    numbers, end_at = ("qi", _OFFSET_AT + 12) if has_epoch else ("q", _OFFSET_AT + 8)
+    pack = Struct(f">{len(start)}s{delta_size}s{len(key)}si{len(middle)}s{numbers}{value_size - end_at + 1}s").pack
+    return _Layout(start, key, middle, pack if has_epoch else lambda *parts: pack(*parts[:-2], parts[-1]), end_at)
 
 
 _cached_layout: Final = lru_cache(maxsize=8192)(_layout)

@@ -5,7 +5,7 @@ Every request keeps its own batch, checks and errors.
 
 from __future__ import annotations
 
-from functools import partial
+from functools import lru_cache, partial
 from itertools import chain
 from threading import get_ident
 from typing import Any, Final
@@ -27,6 +27,8 @@ from odradek.network.protocol.uuids import ZERO_UUID
 
 _READ: Final = Operation.READ
 _new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
+_partition: Final = lru_cache(maxsize=16384)(TopicPartition)
+"""A group's dictionaries find the same object without comparing its fields."""
 
 
 class Commits:
@@ -72,7 +74,7 @@ class Commits:
                 if index in errors:
                     refused[TopicPartition(name, index)] = errors[index]
                 else:
-                    offsets[_new(TopicPartition, (name, index))] = _new(
+                    offsets[_partition(name, index)] = _new(
                         OffsetWithTopicId,
                         (offset, epoch, text, now if timestamp == -1 else timestamp, expiry, topic_id),
                     )

@@ -16,10 +16,12 @@ from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.partition.truncation import truncate_to
 from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.compression import Codec
+from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from tests.unit.log.harness import Harness, append, batch, contents, segment_bases
 
-CLIENT = AppendOrigin.CLIENT
+CLIENT, COORDINATOR = AppendOrigin.CLIENT, AppendOrigin.COORDINATOR
+COMMIT, ABORT = ControlType.COMMIT, ControlType.ABORT
 T0 = 1_700_000_000_000
 CONFIGS = [
     LogConfig(segment_bytes=1 << 20, index_interval_bytes=200),
@@ -151,6 +153,29 @@ def test_a_hundred_producers_share_one_write(tmp_path, writes):
     assert append_group(log, second, 0, CLIENT) == 100 * len(second[0].records)
     assert writes == [100 * len(second[0].records)]
     assert [each.first_offset for each in second] == list(range(100, 200))
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_markers_share_a_write_up_to_an_abort_and_leave_what_they_leave_one_by_one(tmp_path, seed, writes):
+    random = Random(seed)
+    logs = alone, grouped = [Harness(tmp_path / name, CONFIGS[0]).open() for name in ("alone", "grouped")]
+    ended = [(producer, random.choice([COMMIT, COMMIT, ABORT])) for producer in random.sample(range(12), 9)]
+    markers = [bytes(build_end_txn_marker(producer, 0, EndTxnMarker(how, 0), T0)) for producer, how in ended]
+    for log in logs:
+        for producer in range(12):
+            data = batch(b"v", producer_id=producer, producer_epoch=0, base_sequence=0, transactional=True)
+            appends.append_as_leader(log, data, 0, COORDINATOR)
+    for marker in markers:
+        appends.append_as_leader(alone, marker, 0, COORDINATOR)
+    writes.clear()
+    append_group(grouped, [Append(marker, False) for marker in markers], 0, COORDINATOR)
+    assert len(writes) == 1 + sum(how is ABORT for _, how in ended[:-1])
+    for log in logs:
+        log.update_high_watermark(log.log_end_offset)
+    assert stored(grouped) == stored(alone)
+    assert grouped.active_segment.aborted_txns(0, 100) == alone.active_segment.aborted_txns(0, 100)
+    first_open = min(set(range(12)) - {producer for producer, _ in ended})
+    assert grouped.last_stable_offset_metadata == alone.local.offset_metadata(first_open)
 
 
 def test_a_write_holds_a_bounded_number_of_batches(tmp_path, writes):
