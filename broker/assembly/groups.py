@@ -1,4 +1,4 @@
-"""The group coordinator's ties to a broker: the log of `__consumer_offsets`, purgatories and a thread of its own."""
+"""The group coordinator's ties to a broker: the log of `__consumer_offsets`, purgatories and threads of its own."""
 
 from __future__ import annotations
 
@@ -10,11 +10,13 @@ from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
 from odradek.broker.groups.share.services import ShareServices
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
-from odradek.log.topic_partition import TopicPartition
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import BackgroundScheduler
 from odradek.timer.timer import SystemTimer
+
+_THREADS = 2
+"""A scheduler with several threads replaces those that are stuck behind a disk."""
 
 
 def make_group_coordinator(broker: BrokerContext, share_services: ShareServices | None = None) -> GroupCoordinator:
@@ -34,7 +36,7 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
         Surroundings(
             broker.clock,
             broker.chance,
-            BackgroundScheduler(1, broker.clock, "group-metadata-manager", broker.workers),
+            BackgroundScheduler(_THREADS, broker.clock, "group-metadata-manager", broker.workers),
             purgatory("Rebalance"),
             purgatory("Heartbeat"),
             broker.metrics,
@@ -50,7 +52,5 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
             deletes_topics=broker.config.get_bool("delete.topic.enable"),
         ),
     )
-    held_in = broker.replica_manager.partitions._held_in
-    coordinator.removal._is_held = lambda partition: held_in(TopicPartition(OFFSETS_TOPIC, partition)) is not None
     coordinator.startup()
     return coordinator

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
 from odradek.broker.coordinator.ownership import _retry_delay_ms
+from odradek.broker.groups._lanes import Lanes
 from odradek.broker.groups.admin import GroupAdmin
 from odradek.broker.groups.base import GroupBase, GroupKeeper, GroupType, OffsetsGroupKeeper
 from odradek.broker.groups.classic.coordinator import ClassicGroupCoordinator
@@ -49,7 +50,6 @@ from odradek.broker.groups.share.coordinator import ShareGroupCoordinator
 from odradek.broker.groups.share.gather import gather
 from odradek.broker.groups.share.group import ShareGroup
 from odradek.broker.groups.share.services import ShareServices
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import new_uuid, to_text
@@ -67,7 +67,7 @@ _METRICS = ("kafka.coordinator.group", "GroupMetadataManager")
 class Surroundings(NamedTuple):
     """What the coordinator runs in.
 
-    `scheduler` has one thread, so that loads, unloads and the ends of transactions keep their order. Sessions of
+    Loads, unloads, removals and the ends of transactions run on `scheduler`, in order for each partition. Sessions of
     both protocols wait in `heartbeats`.
     """
 
@@ -100,6 +100,7 @@ class GroupCoordinator:
         clock, chance, self._scheduler, self._rebalances, self._heartbeats, self._metrics = surroundings
         new_id = new_id or (lambda: str(random_uuid(chance)))
         self.config = config
+        self._lanes = Lanes(self._scheduler)
         consumer_config = consumer_config or ConsumerGroupConfig()
         meters = GroupMeters(self._metrics)
         writer = GroupWriter(log, partitions, clock, config, consumer_config.has_kafka4)
@@ -155,7 +156,8 @@ class GroupCoordinator:
         """Begin to answer, and to expire offsets."""
         self._scheduler.startup()
         interval = self.config.retention_check_interval_ms
-        self._scheduler.schedule("delete-expired-group-metadata", self.removal.expire, interval, interval)
+        expire = partial(self._for_all_groups, self.removal._expire)
+        self._scheduler.schedule("delete-expired-group-metadata", expire, interval, interval)
         owned = self.owned
         gauge = self._metrics.gauge
         gauge(*_METRICS, "NumOffsets", lambda: sum(len(group.offsets) for group in owned.groups_with_offsets()))
@@ -190,11 +192,11 @@ class GroupCoordinator:
 
     def on_election(self, partition: int, leader_epoch: int) -> None:
         """This broker leads a partition of `__consumer_offsets`: load it in the background."""
-        self._scheduler.schedule_once(f"{OFFSETS_TOPIC}-{partition}", lambda: self._load(partition, leader_epoch))
+        self._lanes.submit(partition, partial(self._load, partition, leader_epoch))
 
     def on_resignation(self, partition: int, leader_epoch: int | None) -> None:
         """This broker leads it no longer (None: the replica is deleted): forget its groups."""
-        self._scheduler.schedule_once(f"{OFFSETS_TOPIC}-{partition}", lambda: self._unload(partition, leader_epoch))
+        self._lanes.submit(partition, partial(self._unload, partition, leader_epoch))
 
     def on_transaction_completed(
         self, producer_id: int, partitions: Iterable[int], commit: bool, on_done: Callable[[], None] = lambda: None
@@ -203,24 +205,33 @@ class GroupCoordinator:
 
         `on_done` is called once its offsets have taken effect or were dropped.
         """
-        of = set(partitions)
 
-        def complete() -> None:
+        def complete(partition: int, done: Callable[[None], None]) -> None:
             try:
-                self._commits.complete_transaction(producer_id, of, commit)
+                self._commits.complete_transaction(producer_id, {partition}, commit)
             finally:
-                on_done()
+                done(None)
 
-        self._scheduler.schedule_once(f"handleTxnCompletion-{producer_id}", complete)
+        def start(partition: int, done: Callable[[None], None]) -> None:
+            self._lanes.submit(partition, partial(complete, partition, done))
+
+        gather(partitions, start, lambda _: on_done())
 
     def on_partitions_deleted(self, partitions: Iterable[TopicPartition]) -> None:
         """Topics were deleted: their offsets go from every group, in the background."""
-        gone = list(partitions)
-        self._scheduler.schedule_once(
-            "remove-offsets-of-deleted-partitions", lambda: self.removal.remove_partitions(gone)
-        )
+        self._for_all_groups(partial(self.removal._remove_partitions, frozenset(partitions)))
         if self._share is not None:
             self._share.on_topics_deleted()
+
+    def _for_all_groups(self, work: Callable[[list[GroupBase]], None]) -> None:
+        """In the background, once for each partition, with the groups that have offsets there when its turn comes."""
+
+        def run(partition: int) -> None:
+            if groups := self.owned._groups_with_offsets_in(partition):
+                work(groups)
+
+        for partition in range(self.owned.partitions):
+            self._lanes.submit(partition, partial(run, partition))
 
     def _load(self, partition: int, leader_epoch: int, waited_ms: int = 0) -> None:
         if waited_ms and not self.owned.has_failed_at(partition, leader_epoch):
@@ -230,9 +241,8 @@ class GroupCoordinator:
         )
         if self.owned.has_failed_at(partition, leader_epoch):
             delay_ms = _retry_delay_ms(waited_ms)
-            self._scheduler.schedule_once(
-                "retry-group-load", lambda: self._load(partition, leader_epoch, delay_ms), delay_ms
-            )
+            again = partial(self._load, partition, leader_epoch, delay_ms)
+            self._scheduler.schedule_once("retry-group-load", partial(self._lanes.submit, partition, again), delay_ms)
         self._commits.on_loaded(group for group in groups if isinstance(group, GroupBase))
         for group in groups:
             if group.type in self._keepers:

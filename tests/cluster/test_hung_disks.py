@@ -19,6 +19,7 @@ from odradek.broker.share.state.keys import _partition
 from odradek.dev.processes import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
@@ -31,6 +32,7 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
+from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
 from odradek.network.protocol.messages.sync_group import SyncGroupRequest
 from tests.support import wire
 from tests.support.cluster import HOST, Cluster
@@ -243,7 +245,6 @@ def test_requests_of_the_same_turn_are_served_and_those_that_wait_keep_their_ord
 
 
 def test_the_expiry_of_offsets_does_not_stop_the_coordinator_of_other_directories(site):
-    """Its thread also completes the offsets of transactions."""
     cluster = site(settings=NEVER_STALLED | {"offsets.retention.check.interval.ms": "3000"})
     broker, topic, member = cluster.victim, cluster.topic_in(1), Member(cluster)
     healthy = next(
@@ -264,6 +265,27 @@ def test_the_expiry_of_offsets_does_not_stop_the_coordinator_of_other_directorie
     cluster.wait_hanging()
     comes_and_goes()
     comes_and_goes()
+
+
+def test_a_group_that_hangs_does_not_stop_the_removal_of_other_groups_offsets(site):
+    cluster = site(settings=NEVER_STALLED)
+    broker, member = cluster.victim, Member(cluster)
+    topics = [cluster.topic_in(1) for _ in range(2)]
+    healthy = next(
+        name for name in "abcdef" if broker.replica("__consumer_offsets", ord(name) % 6).parent != broker.data
+    )
+    connection, partitions = cluster.connect(), [OffsetCommitRequestPartition(committed_offset=1)]
+    offsets = [OffsetCommitRequestTopic(name=topic, partitions=partitions) for topic in topics]
+    commit = OffsetCommitRequest(group_id=healthy, topics=offsets)
+    eventually(lambda: not connection.call(commit, 7).topics[0].partitions[0].error_code, "the commit")
+    cluster.disk.hang(once=True)
+    member.commit(cluster.connect(), topics[0])
+    cluster.wait_hanging()
+
+    asked = OffsetFetchRequest(group_id=healthy, topics=None)
+    while topics:
+        connection.call(DeleteTopicsRequest(topic_names=[topics.pop()], timeout_ms=30_000), 3)
+        eventually(lambda: [each.name for each in connection.call(asked, 5).topics] == topics, "the removal")
 
 
 def test_the_requests_that_wait_are_bounded(site):

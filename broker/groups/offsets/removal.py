@@ -42,8 +42,6 @@ class OffsetRemoval:
         self._clock = clock
         self._config = config
         self._meters = meters
-        self._is_held: Callable[[int], bool] = lambda partition: False
-        """Whether the log directory of a partition of the offsets topic does not respond."""
 
     def remove(
         self,
@@ -99,11 +97,13 @@ class OffsetRemoval:
 
         Offsets that were committed for a new topic of the same name stay.
         """
-        among, unknown_test = frozenset(partitions), self._topic_ids.unknown_test
-        groups = self._owned.groups_with_offsets()
+        self._remove_partitions(frozenset(partitions), self._owned.groups_with_offsets())
+
+    def _remove_partitions(self, among: frozenset[TopicPartition], groups: Iterable[GroupBase]) -> None:
+        unknown_test = self._topic_ids.unknown_test
         # Each test is made under the group's lock, so its metadata is at least as new as that of the commits.
-        removed = self._remove_offsets(groups, lambda group: group.offsets.matching(unknown_test(), among))
-        logger.info("removed %d offsets of %d deleted partitions", removed, len(partitions))
+        if removed := self._remove_offsets(groups, lambda group: group.offsets.matching(unknown_test(), among)):
+            logger.info("removed %d offsets of %d deleted partitions", removed, len(among))
 
     def remove_if_deleted(self, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> None:
         """Call this after a commit during which the topics may have changed: `remove_partitions` may have run first."""
@@ -134,19 +134,17 @@ class OffsetRemoval:
 
     def expire(self) -> None:
         """One round of the retention."""
-        self.remove_stale(self._reachable_groups())
+        self._expire(self._owned.groups_with_offsets())
+
+    def _expire(self, groups: Collection[GroupBase]) -> None:
+        self.remove_stale(groups)
         now, retention = self._clock.wall_ms(), self._config.offsets_retention_ms
 
         def expired(group: GroupBase) -> list[TopicPartition]:
             self.confirm(group)
             return group.expired_offsets(now, retention)
 
-        removed = self.remove(self._reachable_groups(), expired)
+        removed = self.remove(groups, expired)
         if removed:
             self._meters.offset_expirations.mark(removed)
             logger.info("removed %d expired offsets", removed)
-
-    def _reachable_groups(self) -> Iterable[GroupBase]:
-        """The others wait for the next round: this thread also loads groups and completes transactions."""
-        owned = self._owned
-        return (each for each in owned.groups_with_offsets() if not self._is_held(owned.partition_of(each.group_id)))
