@@ -27,6 +27,8 @@ PYTHON = "spark.pyspark.python"
 _COMMAND_CONFIG = "odradek.command-config"
 # Of a JVM that lives for some seconds: the optimizing compiler and a parallel collector take more than they give.
 SHORT_LIVED = {"spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "spark.ui.enabled": "false"}
+# PySpark would tell the JVM the Python line of every operation on a column, in several calls each.
+_NO_CALL_SITES = {"spark.python.sql.dataFrameDebugging.enabled": "false"}
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -199,7 +201,7 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
             # PySpark tells its workers' Python from the environment alone, when the context is made.
             os.environ["PYSPARK_PYTHON"] = launched[PYTHON]
         progress = {"spark.ui.showConsoleProgress": str(sys.stderr.isatty()).lower()}
-        for key, value in {**progress, **launched, **said}.items():
+        for key, value in {**progress, **_NO_CALL_SITES, **launched, **said}.items():
             builder = builder.config(key, value)
         if master is not None:
             builder = builder.master(master)
@@ -261,7 +263,7 @@ def show_result(result: Mapping[str, Any], as_json: bool) -> None:
 
 def class_is_there(spark: Any, name: str) -> bool:
     """Whether the session's JVM can load a class, from Spark's jars or the user's."""
-    return bool(spark._jvm.org.apache.spark.util.Utils.classIsLoadable(name))
+    return bool(getattr(spark._jvm, "org.apache.spark.util.Utils").classIsLoadable(name))
 
 
 class Files:
@@ -272,14 +274,15 @@ class Files:
 
     def __init__(self, spark: Any, base: str) -> None:
         self._jvm = spark._jvm
-        self._base = self._jvm.org.apache.hadoop.fs.Path(base)
+        self._path_class = getattr(self._jvm, "org.apache.hadoop.fs.Path")  # each dot would search all jars
+        self._base = self._path_class(base)
         self._fs = self._base.getFileSystem(spark._jsc.hadoopConfiguration())
         self._root = self._fs.makeQualified(self._base).toUri().getPath()
         self.uri = str(self._fs.makeQualified(self._base).toString())
 
     def path(self, name: str) -> Any:
         """A path below the base."""
-        return self._jvm.org.apache.hadoop.fs.Path(self._base, name) if name else self._base
+        return self._path_class(self._base, name) if name else self._base
 
     def exists(self, name: str) -> bool:
         """Whether a file or folder is there."""
@@ -339,7 +342,7 @@ class Files:
         """The text of a small file."""
         stream = self._fs.open(self.path(name))
         try:
-            return str(self._jvm.org.apache.commons.io.IOUtils.toString(stream, "UTF-8"))
+            return str(getattr(self._jvm, "org.apache.commons.io.IOUtils").toString(stream, "UTF-8"))
         finally:
             stream.close()
 

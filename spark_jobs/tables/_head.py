@@ -11,7 +11,7 @@ from typing import Any
 from odradek.spark_jobs.position import Position
 
 _OFFSETS, _STATE, _AFTER, _ATTEMPT = "odradek.offsets", "odradek.state", "odradek.after", "odradek.attempt"
-_FIRST_PAGE, _PAGE_GROWTH = 8, 16
+_FIRST_PAGE, _PAGE_GROWTH = 16, 16
 LOST = "(lost)"
 """In place of the marker of a commit that is known to be the job's."""
 

@@ -22,7 +22,7 @@ from odradek.spark_jobs.tables._compaction import MIN_FILES, size_limit
 from odradek.spark_jobs.tables._head import LOST, Head, delta_head, iceberg_head, marker
 from odradek.spark_jobs.tables._partitioning import Part, parse_levels, source_field
 from odradek.spark_jobs.tables._upsert import BY_KEY, Matching, merge
-from odradek.spark_jobs.tables.delta import has_commits, optimize, require_delta
+from odradek.spark_jobs.tables.delta import _commit_file, has_commits, optimize, require_delta
 from odradek.spark_jobs.tables.jars import ICEBERG, format_jars
 from odradek.spark_jobs.tables.sql import SUBSTITUTION, _assignments, _configured, _literal, _unglobbed, execute, quoted
 from odradek.timer.chance import SystemChance, random_uuid
@@ -207,8 +207,12 @@ class Table(ABC):
 
     def _check(self, head: Head) -> None:
         """Raise click.ClickException unless the table's offsets are still those of `head`."""
-        if self.head().base != head.base:
+        if not self._is_at(head.version) and self.head().base != head.base:
             raise _overtaken()
+
+    def _is_at(self, version: int | None) -> bool:
+        """True only if that is its current version. Unlike `head`, this does not read the history."""
+        return False
 
     def add_columns(self, added: list[tuple[tuple[str, ...], Any]]) -> None:
         """Add columns and nested fields, given by path and type, in one commit."""
@@ -324,6 +328,11 @@ class DeltaTable(Table):
 
         return delta_head(latest)
 
+    def _is_at(self, version: int | None) -> bool:
+        assert version is not None
+        # In this order, because Delta Lake deletes the oldest commits first.
+        return not self._files.exists(_commit_file(version + 1)) and self._files.exists(_commit_file(version))
+
     def read_at(self, head: Head) -> Any:
         return self._spark.read.format("delta").option("versionAsOf", head.version).load(self._files.uri)
 
@@ -432,6 +441,9 @@ class IcebergTable(Table):
     def head(self) -> Head:
         current = self.properties()["current-snapshot-id"]
         return Head(None) if current == "none" else _head_among(int(current), self._snapshots())
+
+    def _is_at(self, version: int | None) -> bool:
+        return self.properties()["current-snapshot-id"] == str(version).lower()
 
     def _snapshots(self) -> list[Any]:
         keys = {

@@ -1,6 +1,6 @@
 """Runs generated histories of `odradek spark table` and compares each with the model.
 
-python -m tests.spark.histories [--first 0] [--count 200] [--format delta] [--keep DIRECTORY]
+python -m tests.spark.histories [--first 0] [--count 200] [--seeds SEED...] [--format delta] [--keep DIRECTORY]
 
 Even seeds use Delta Lake and odd seeds Iceberg. Every second dozen has change data.
 The exit status is 1 if any history differs from the model.
@@ -51,10 +51,11 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--first", type=int, default=0, help="the first seed (0)")
     parser.add_argument("--count", type=int, default=200, help="the number of seeds (200)")
+    parser.add_argument("--seeds", type=int, nargs="+", help="these seeds instead of a range")
     parser.add_argument("--format", nargs="+", choices=RELEASES, default=list(RELEASES), help="skip the other's seeds")
     parser.add_argument("--keep", type=Path, help="a new directory in which tables and logs are kept")
     options = parser.parse_args()
-    seeds = range(options.first, options.first + options.count)
+    seeds = options.seeds or range(options.first, options.first + options.count)
     histories = [(change_history if seed // 12 % 2 else history)(seed) for seed in seeds]
     histories = [each for each in histories if each.table in options.format]
     if not histories:

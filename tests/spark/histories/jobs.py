@@ -5,10 +5,18 @@ import contextlib
 from tests.spark.table_driver import SMALL, driver, jar_environment
 from tests.spark.tables import RELEASES
 
-# Planning takes nearly all the time. Without the optimizing compiler, the default code cache is too small for Spark.
+# Planning takes nearly all the time, and Spark takes a stack trace for each step of it.
+_JVM = "-XX:+UseSerialGC -XX:ReservedCodeCacheSize=400m -Xms2g -Xmn1g -XX:MaxJavaStackTraceDepth=40 -XX:-BytecodeVerificationRemote"
 SETTINGS = {
     **SMALL,
-    "spark.driver.extraJavaOptions": f"{SMALL['spark.driver.extraJavaOptions']} -XX:ReservedCodeCacheSize=256m -Xms1g",
+    "spark.driver.extraJavaOptions": _JVM,
+    "spark.driver.memory": "2g",
+    "spark.broadcast.compress": "false",
+    # With a class loader for each run's session, no generated class would be used again.
+    "spark.sql.artifact.isolation.enabled": "false",
+    "spark.sql.codegen.cache.maxEntries": "2000",
+    "spark.sql.lightweightPlanChangeValidation": "false",
+    "spark.sql.ui.retainedExecutions": "10",
     "spark.sql.adaptive.enabled": "false",
     "spark.sql.codegen.factoryMode": "NO_CODEGEN",
     "spark.sql.constraintPropagation.enabled": "false",
