@@ -33,7 +33,18 @@ from odradek.spark_jobs.tables._memory import DIRECTORY, Memory, expired
 from odradek.spark_jobs.tables._placement import place
 from odradek.spark_jobs.tables._settings import retention_ms
 from odradek.spark_jobs.tables._stores import Store
-from odradek.spark_jobs.tables._unavailable import CHANGE, EVENT, MOVING, REFUSED, REMEMBERED, ROLE, STORED, fill
+from odradek.spark_jobs.tables._unavailable import (
+    CHANGE,
+    EVENT,
+    KEPT,
+    MOVED,
+    MOVING,
+    REFUSED,
+    REMEMBERED,
+    ROLE,
+    STORED,
+    fill,
+)
 from odradek.spark_jobs.tables._upsert import Matching, detached, rank
 from odradek.spark_jobs.tables.decoding import DECODED, Group, undecoded
 from odradek.spark_jobs.tables.formats import Table
@@ -54,7 +65,8 @@ _OP, _TABLE, _POSITION, _TIME, _UNAVAILABLE = (f"{CHANGE}.{each.name}" for each 
 _TYPES, _ROW = "_types", "_row"
 _SUBJECT = "the change event"
 _BUCKET, _BUCKETS = f"{ID}_bucket", 256
-_TRUNCATES, _MEMORY = "truncates", "keys"
+_TRUNCATES, _MEMORY, _MEMORY_BYTES = "truncates", "keys", "key_bytes"
+_HAD_PLACEHOLDERS = "placeholders"
 _NEW_KEY_HEADER = "__debezium.newkey"
 _REMEMBER_MS = 7 * 86_400_000
 # Positions start again in a database that was restored or replaced, so beyond such a distance the time decides.
@@ -72,7 +84,11 @@ class Debezium(Keyed):
     """An upsert of change events. Of the rule, only the registry and the id columns apply."""
 
     placeholder: str = PLACEHOLDER
-    fields: ClassVar[tuple[pa.Field, ...]] = (pa.field(ID, pa.string()), pa.field(CHANGE, _CHANGE_TYPE))
+    fields: ClassVar[tuple[pa.Field, ...]] = (
+        pa.field(ID, pa.string()),
+        pa.field(CHANGE, _CHANGE_TYPE),
+        pa.field(KEPT, pa.map_(pa.string(), pa.string())),
+    )
     _passing: ClassVar[tuple[pa.Field, ...]] = (pa.field(_TYPES, pa.string()), pa.field(_ROW, pa.binary()))
 
     @property
@@ -103,27 +119,33 @@ class Debezium(Keyed):
         truncates = {(topic, name): tuple(at) for topic, name, *at in state.get(_TRUNCATES, ())}
         truncates |= {source: max(at, truncates.get(source, at)) for source, at in new.items()}
         is_current = ~f.expr(_is_truncated(truncates).format(row=""))
-        memory, stored = Memory(files, state.get(_MEMORY, ()), may_be_lost=self.is_migrating), table.read()
+        memory = Memory(files, state.get(_MEMORY, ()), state.get(_MEMORY_BYTES, {}), may_be_lost=self.is_migrating)
+        stored = table.read()
         earlier, rows = memory.read(stored).where(is_current), rows.where(~is_truncate & is_current)
-        if memory.names:
-            rows = _not_deleted(rows, earlier)
+        has_earlier = bool(memory.sizes)
         needs_values, has_deletes = (any(each[at] for each in found) for at in (3, 4))
-        if needs_values:
-            rows = detached(rows)  # its plan would be repeated for each use
         refused = earlier.limit(0) if rejected is None else _as_versions(rejected, rows.schema)
+        current = stored.where(is_current)
+        late = _late_keys(rows.union(refused), earlier, current) if state.get(_HAD_PLACEHOLDERS) else None
+        is_filled = needs_values or late is not None
+        if is_filled:
+            rows = detached(rows)  # its plan would be repeated for each use
         kept = [refused] * (rejected is not None) + [rows.where(is_delete)] * has_deletes
-        if needs_values:
+        if is_filled:
             fields = layout_of(table).root.fields_of_columns()
-            completed = detached(_completed(rows, refused, earlier, stored.where(is_current), fields))
-            is_row, is_awaiting = f.col(ROLE) != REMEMBERED, (f.col(ROLE) == EVENT) & _is_incomplete_create()
-            lacking, halves = completed.agg(f.count_if(is_row & _lacks()), f.count_if(~is_row | is_awaiting)).first()
-            rows = completed.where(is_row).drop(ROLE)
-            kept += [completed.where(~is_row | is_awaiting).drop(ROLE)] * bool(halves)
-            _warn_of_unavailable(lacking)
+            rows, halves = _sorted_out(detached(_completed(rows, refused, earlier, current, late, fields)))
+            kept += halves
+        if has_earlier:
+            rows = _not_deleted(rows, earlier)
         if kept:
             versions = functools.reduce(lambda one, other: one.union(other), kept)
             memory.add(versions, functools.partial(_needed, stored))
-        own = {_TRUNCATES: [[*source, *at] for source, at in sorted(truncates.items())], _MEMORY: memory.names}
+        own = {
+            _TRUNCATES: [[*source, *at] for source, at in sorted(truncates.items())],
+            _MEMORY: list(memory.sizes),
+            _MEMORY_BYTES: memory.sizes,
+            _HAD_PLACEHOLDERS: is_filled or state.get(_HAD_PLACEHOLDERS, False),
+        }
         return _dated(rows), _MATCHING._replace(is_truncated=_is_truncated(new) if new else None), {**state, **own}
 
     def expire(self, table: Table, files: Files) -> None:
@@ -247,6 +269,10 @@ def _is_incomplete_create() -> Any:
     return (f.col(_OP) == CREATE) & _lacks()
 
 
+def _kept_names() -> Any:
+    return f.coalesce(f.map_keys(KEPT), f.array())
+
+
 def _is_moving() -> Any:
     """Whether an event deletes the old key of a row whose key changes."""
     return (f.col(_OP) == DELETE) & f.coalesce(f.array_contains(f"{c.HEADERS}.key", _NEW_KEY_HEADER), f.lit(False))
@@ -276,22 +302,36 @@ def _dated(rows: Any) -> Any:
     return rows.repartition(c.TOPIC, ID).withColumn(CHANGE, dated)
 
 
-def _completed(rows: Any, refused: Any, earlier: Any, stored: Any, fields: Mapping[str, str]) -> Any:
+def _late_keys(events: Any, earlier: Any, stored: Any) -> Any:
+    """The keys of events that a placeholder in another partition may have overtaken; None if there are none."""
+    own = [c.TOPIC, ID, c.PARTITION, CHANGE]
+    ahead = stored.where(_lacks() | f.isnotnull(KEPT)).select(own).union(earlier.where(_is_moving()).select(own))
+    is_late = (
+        f"e.{c.TOPIC} = a.{c.TOPIC} AND e.{ID} = a.{ID} AND e.{c.PARTITION} != a.{c.PARTITION} AND "
+        f"{rank(_MATCHING, 'e.')} < {rank(_MATCHING, 'a.')}"
+    )
+    found = detached(events.select(own).alias("e").join(ahead.alias("a"), f.expr(is_late), "left_semi").select(own[:2]))
+    return None if found.isEmpty() else found
+
+
+def _completed(rows: Any, refused: Any, earlier: Any, stored: Any, late: Any, fields: Mapping[str, str]) -> Any:
     """The result of `fill` for the keys that need it, and the other events."""
     names, key = list(map(quoted, rows.columns)), [c.TOPIC, ID]
     known = rows.union(earlier)
-    places = (
-        rows.where(_is_moving())
-        .union(known.where(_is_incomplete_create()))
-        .select(c.TOPIC, f.col(_POSITION).alias("position"))
-    )
+    creates, needy = known.where(_is_incomplete_create()), rows.where(_lacks()).select(key)
+    if late is None:  # only a late event changes the values that a new key has found
+        creates = creates.where(f.size(_UNAVAILABLE) > f.size(_kept_names()))
+    else:
+        needy = needy.union(late)
+    places = rows.where(_is_moving()).union(creates).select(c.TOPIC, f.col(_POSITION).alias("position"))
     every = known.select(*key, f.col(_POSITION).alias("position"))
     # Both rows of a change of the primary key must be in one bucket.
     moved = every.join(places, [c.TOPIC, "position"], "left_semi").select(*key, f.lit(-1).alias(_BUCKET))
-    buckets = moved.union(rows.where(_lacks()).select(*key, f.pmod(f.hash(ID), f.lit(_BUCKETS))))
+    buckets = moved.union(needy.select(*key, f.pmod(f.hash(ID), f.lit(_BUCKETS))))
     buckets = buckets.groupBy(key).agg(f.min(_BUCKET).alias(_BUCKET))
     both = rows.withColumn(ROLE, f.when(_is_moving(), MOVING).otherwise(EVENT))
-    for versions, role in ((refused, REFUSED), (earlier, REMEMBERED), (stored, STORED)):
+    remembered = f.when(_is_moving(), MOVED).otherwise(REMEMBERED)
+    for versions, role in ((refused, REFUSED), (earlier, remembered), (stored, STORED)):
         both = both.union(versions.select(*names, f.lit(role)))
     involved = both.join(buckets, key).select(*names, ROLE, _BUCKET)
     # applyInArrow takes a dot in a column's name for a nested field, so the columns travel by position.
@@ -301,6 +341,20 @@ def _completed(rows: Any, refused: Any, earlier: Any, stored: Any, fields: Mappi
         lambda versions: fill(versions.rename_columns(own).drop_columns([_BUCKET]), fields), both.schema.toNullable()
     )
     return rows.join(buckets, key, "left_anti").select(*names, f.lit(EVENT).alias(ROLE)).union(filled)
+
+
+def _sorted_out(completed: Any) -> tuple[Any, list[Any]]:
+    """The rows to merge, and the halves of changes of keys, if there are any to remember.
+
+    The event for a new key is remembered without the values that it has found, which later events make obsolete.
+    """
+    is_row = f.col(ROLE) != REMEMBERED
+    is_new_key = (f.col(ROLE) == EVENT) & (f.col(_OP) == CREATE) & (_lacks() | f.isnotnull(KEPT))
+    lacking, count = completed.agg(f.count_if(is_row & _lacks()), f.count_if(~is_row | is_new_key)).first()
+    _warn_of_unavailable(lacking)
+    bare = f.col(CHANGE).withField("unavailable", f.concat(_UNAVAILABLE, _kept_names()))
+    halves = completed.where(~is_row | is_new_key).withColumn(CHANGE, f.when(is_row, bare).otherwise(f.col(CHANGE)))
+    return completed.where(is_row).drop(ROLE), [halves.drop(ROLE)] * bool(count)
 
 
 def _warn_of_unavailable(count: int) -> None:

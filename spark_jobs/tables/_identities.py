@@ -82,7 +82,7 @@ class Keyed:
                 self._learn(table, self._identified(_as_records(rows), keep, _Known.of(table), lambda _: True)[1])
             known = _Known.of(table)
             known = known._replace(keys=known.keys.renamed(self.renames))
-            unidentified, found = rows if missing else rows.where(f.isnull(ID)), None
+            unidentified, found = rows.where(f.isnull(ID)) if ID in present else rows, None
             if not unidentified.isEmpty():
                 found, known = self._identify_rows(unidentified, keep, known)
             self._learn(table, known)

@@ -7,7 +7,7 @@ the table through crashes and rollbacks.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 import click
@@ -23,34 +23,43 @@ _PART = re.compile(r"(\d+)-\d+-")
 
 
 class Memory:
-    """The parts with these `names`, each TIME-LEVEL-ID. Its level is how often a part's rows were merged."""
+    """The parts with these `names`, each TIME-LEVEL-ID. Its level is how often a part's rows were merged.
 
-    def __init__(self, files: Files, names: Sequence[str], *, may_be_lost: bool = False) -> None:
+    `sizes` has the bytes of each part's files, without which a part that has lost one would look complete.
+    """
+
+    def __init__(
+        self, files: Files, names: Sequence[str], sizes: Mapping[str, int], *, may_be_lost: bool = False
+    ) -> None:
         self._files = files
-        present = set(files.children(DIRECTORY)) if names else set()
-        self.names = [name for name in names if name in present]
-        if lost := set(names) - present:
-            where = f"{files.uri}/{DIRECTORY}/{min(lost)} is missing, which has the table's deleted and rejected keys"
+        found = {name: self._size(name) for name in names}
+        self.sizes = {name: size for name, size in found.items() if size and size == sizes.get(name, size)}
+        if lost := min(found.keys() - self.sizes.keys(), default=None):
+            state = "damaged" if found[lost] else "missing"
+            where = f"{files.uri}/{DIRECTORY}/{lost} is {state}, which has the table's deleted and rejected keys"
             if not may_be_lost:
                 raise click.ClickException(f"{where}. Restore it, or run once with --migrate to continue without them")
             say(f"{where}; continuing without them")
 
     def read(self, like: Any, names: Sequence[str] | None = None) -> Any:
         """The versions, with the columns of another DataFrame."""
-        paths = [_unglobbed(f"{self._files.uri}/{DIRECTORY}/{name}") for name in names or self.names]
+        paths = [_unglobbed(f"{self._files.uri}/{DIRECTORY}/{name}") for name in names or self.sizes]
         return like.sparkSession.read.schema(like.schema).parquet(*paths) if paths else like.limit(0)
 
     def add(self, versions: Any, needed: Callable[[Any], Any]) -> None:
         """Write a part. When parts are merged, `needed` selects the versions that remain."""
         merged: list[str] = []
         level = 0
-        while len(peers := [name for name in self.names if _level(name) == level]) >= _MERGE_AT - 1:
+        while len(peers := [name for name in self.sizes if _level(name) == level]) >= _MERGE_AT - 1:
             level, merged = level + 1, merged + peers
         if merged:
             versions = needed(versions.union(self.read(versions, merged)))
         name = f"{SystemClock().wall_ms():013}-{level}-{random_uuid(SystemChance())}"
         versions.write.parquet(f"{self._files.uri}/{DIRECTORY}/{name}")
-        self.names = [*(each for each in self.names if each not in merged), name]
+        self.sizes = {each: size for each, size in self.sizes.items() if each not in merged} | {name: self._size(name)}
+
+    def _size(self, name: str) -> int:
+        return sum(size for _, size in self._files.list(f"{DIRECTORY}/{name}", ".parquet"))
 
 
 def expired(present: Collection[str], current: Collection[str], cutoff_ms: int) -> list[str]:

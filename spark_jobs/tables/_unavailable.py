@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import heapq
 import itertools
 from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple
+from datetime import UTC
+from typing import Any, NamedTuple
 
 import pyarrow as pa
 
@@ -13,53 +15,12 @@ from odradek.spark_jobs.tables._change_events import CREATE, DELETE, REJECTED, S
 from odradek.spark_jobs.tables._identities import ID
 
 CHANGE, ROLE = f"{c.PREFIX}change", f"{ID}_role"
-REMEMBERED, STORED, EVENT, MOVING, REFUSED = range(5)
-"""Where a version is from. `MOVING` is the event that deletes the old key of a row whose key changes."""
-
-
-def fill(versions: pa.Table, fields: Mapping[str, str]) -> pa.Table:
-    """The events, complete as far as possible. `fields` has the field of each value column, in lower case.
-
-    The two events of a change of the key may be in different batches. So the result also has, as `REMEMBERED`, each
-    row whose new key has not appeared yet, and, as `STORED`, each stored row that its old key has now completed.
-    """
-    versions = versions.take(_order(versions))
-    identities, roles, changes = (versions.column(name).to_pylist() for name in (ID, ROLE, CHANGE))
-    every = [
-        Version(identity, each["op"], each["position"], {name.lower() for name in each["unavailable"]})
-        for identity, each in zip(identities, changes, strict=True)
-    ]
-    found, previous = origins(every), _previous(every)
-    created = {each.position for each in every if each.op == CREATE}
-    results = []
-    for at, (each, role) in enumerate(zip(every, roles, strict=True)):
-        sources = (found[name][at] for name in each.unavailable)
-        if role in (EVENT, MOVING):
-            results.append((at, EVENT))
-        elif role == STORED and any(source is not None and identities[source] != each.identity for source in sources):
-            results.append((at, STORED))
-        if role == MOVING and each.position not in created and (old := previous[at]) is not None:
-            results.append((old, REMEMBERED))
-        changes[at]["unavailable"] = [name for name in changes[at]["unavailable"] if found[name.lower()][at] is None]
-    columns = {name: versions.column(name) for name in versions.column_names}
-    for name in columns.keys() & {name for name, field in fields.items() if field in found}:
-        columns[name] = columns[name].take(pa.array(found[fields[name]], pa.int64()))
-    columns[CHANGE] = pa.array(changes, versions.schema.field(CHANGE).type)
-    chosen = pa.table(columns).take(pa.array([at for at, _ in results], pa.int64()))
-    return chosen.set_column(chosen.column_names.index(ROLE), ROLE, pa.array([role for _, role in results], pa.int32()))
-
-
-def _order(versions: pa.Table) -> list[int]:
-    """For each identity and partition the earlier versions, then the batch's. A partition ranks by its first one."""
-    columns = (versions.column(name).to_pylist() for name in (ID, c.PARTITION, c.OFFSET, ROLE, CHANGE))
-    rows = list(zip(*columns, strict=True))
-    starts: dict[tuple[str, int], tuple[float, str]] = {}
-    for identity, partition, _, _, change in rows:
-        if change["time"] is not None:
-            start = (change["time"].timestamp(), change["position"] or "")
-            starts[identity, partition] = min(start, starts.get((identity, partition), start))
-    ranks = [(each[0], starts.get(each[:2], ()), each[1], each[3] >= EVENT, each[2], each[3]) for each in rows]
-    return sorted(range(len(rows)), key=ranks.__getitem__)
+KEPT = f"{c.PREFIX}kept"
+"""For each column that a row has from an earlier event, that event's `Version.rank`."""
+REMEMBERED, MOVED, STORED, EVENT, MOVING, REFUSED = range(6)
+"""Where a version is from. `MOVING` deletes the old key of a row whose key changes; `MOVED` did so earlier."""
+_HIGHEST_RANK = "~"
+_Pairs = Sequence[tuple[str, str]] | None
 
 
 class Version(NamedTuple):
@@ -69,18 +30,104 @@ class Version(NamedTuple):
     op: str
     position: str | None
     unavailable: Collection[str]
+    rank: str = ""
+    """Its time and position, as text that sorts in their order. Empty if the time is unknown."""
+    kept: Mapping[str, str] = {}
+
+
+def fill(versions: pa.Table, fields: Mapping[str, str]) -> pa.Table:
+    """The events, complete as far as possible. `fields` has the field of each value column, in lower case.
+
+    The events of one row may be read in any order if they are in different partitions. So the result also has, as
+    `REMEMBERED`, each row whose new key has not appeared yet, and, as `STORED`, each stored row that a late event
+    has completed or corrected.
+    """
+    versions = versions.take(_order(versions))
+    identities, roles, changes, kept = (versions.column(name).to_pylist() for name in (ID, ROLE, CHANGE, KEPT))
+    every = list(map(_version, identities, roles, changes, kept))
+    found, previous = origins(every), _previous(every)
+    for at, change in enumerate(changes):
+        names = dict.fromkeys([*change["unavailable"], *dict(kept[at] or ())])
+        sources = {name: found[name.lower()][at] for name in names}
+        change["unavailable"] = [name for name, source in sources.items() if source is None]
+        known = ((name, every[source]) for name, source in sources.items() if source is not None)
+        kept[at] = [(name, source.kept.get(name.lower(), source.rank)) for name, source in known] or None
+
+    def is_news(at: int) -> bool:
+        return bool(roles[at] >= EVENT or _lowered(kept[at]) != every[at].kept)
+
+    created = {each.position for each in every if each.op == CREATE}
+    results = []
+    for at, (each, role, old) in enumerate(zip(every, roles, previous, strict=True)):
+        if role in (EVENT, MOVING) or (role == STORED and is_news(at)):
+            results.append((at, min(role, EVENT)))
+        if old is not None and each.position not in created and (role == MOVING or (role == MOVED and is_news(old))):
+            results.append((old, REMEMBERED))
+    columns = {name: versions.column(name) for name in versions.column_names}
+    for name in columns.keys() & {name for name, field in fields.items() if field in found}:
+        columns[name] = columns[name].take(pa.array(found[fields[name]], pa.int64()))
+    for name, values in ((CHANGE, changes), (KEPT, kept)):
+        columns[name] = pa.array(values, versions.schema.field(name).type)
+    chosen = pa.table(columns).take(pa.array([at for at, _ in results], pa.int64()))
+    return chosen.set_column(chosen.column_names.index(ROLE), ROLE, pa.array([role for _, role in results], pa.int32()))
+
+
+def _version(identity: str, role: int, change: Mapping[str, Any], kept: _Pairs) -> Version:
+    lacking = {name.lower() for name in change["unavailable"]}
+    rank = _rank(change) or (_HIGHEST_RANK if role == REFUSED else "")  # it may have replaced any kept value
+    has = {name: each for name, each in _lowered(kept).items() if name not in lacking}
+    return Version(identity, change["op"], change["position"], lacking, rank, has)
+
+
+def _lowered(kept: _Pairs) -> dict[str, str]:
+    return {name.lower(): rank for name, rank in kept or ()}
+
+
+def _rank(change: Mapping[str, Any]) -> str:
+    if change["time"] is None:
+        return ""
+    return f"{change['time'].astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ} {change['position'] or ''}"
+
+
+def _order(versions: pa.Table) -> list[int]:
+    """The versions of each identity. Each partition has its earlier versions first; ranks interleave them."""
+    names = (ID, c.PARTITION, c.OFFSET, ROLE, CHANGE)
+    identities, partitions, offsets, roles, changes = (versions.column(name).to_pylist() for name in names)
+
+    def place(at: int) -> tuple[Any, ...]:
+        lacking = len(changes[at]["unavailable"])  # of two copies of a version, the fuller one counts
+        return identities[at], partitions[at], roles[at] >= EVENT, offsets[at], roles[at], -lacking
+
+    def is_read_again(at: int, first: int) -> bool:
+        """What is remembered outlives a rollback whose history has expired."""
+        return bool(offsets[at] >= offsets[first] and _rank(changes[at]) >= _rank(changes[first]))
+
+    def ranked(line: list[int]) -> list[tuple[str, int]]:
+        """A version without a time has the rank of its neighbour."""
+        if events := [at for at in line if roles[at] >= EVENT]:
+            line = [at for at in line if roles[at] >= STORED or not is_read_again(at, events[0])]
+        ranks = [_rank(changes[at]) for at in line]
+        rank = next(filter(None, ranks), "")
+        return [(rank := own or rank, at) for own, at in zip(ranks, line, strict=True)]
+
+    order: list[int] = []
+    for _, own in itertools.groupby(sorted(range(versions.num_rows), key=place), identities.__getitem__):
+        lines = [ranked(list(line)) for _, line in itertools.groupby(own, partitions.__getitem__)]
+        order += [at for _, at in heapq.merge(*lines, key=lambda pair: pair[0])]
+    return order
 
 
 def origins(versions: Sequence[Version]) -> dict[str, list[int | None]]:
-    """For each column that a version lacks, the index of the version with each one's value; None if there is none.
+    """For each column that a version lacks or has kept, the index of the version with each one's value, or None.
 
-    The versions of one identity must be adjacent and in order.
+    The versions of one identity must be adjacent and in order. A kept value yields to a version of a higher rank.
     """
     previous = _previous(versions)
     found: dict[str, list[int | None]] = {}
-    for name in {name for each in versions for name in each.unavailable}:
+    for name in {name for each in versions for name in (*each.unavailable, *each.kept)}:
         known: dict[int | None, int | None] = {None: None}
-        known |= {at: at for at, each in enumerate(versions) if name not in each.unavailable}
+        known |= {at: at for at, each in enumerate(versions) if name not in each.unavailable and name not in each.kept}
+        ranks = [each.kept.get(name, each.rank) for each in versions]
         for start in range(len(versions)):
             chain: list[int] = []
             at: int | None = start
@@ -88,9 +135,13 @@ def origins(versions: Sequence[Version]) -> dict[str, list[int | None]]:
                 known[at] = None  # ends a cycle
                 chain.append(at)
                 at = previous[at]
-            known |= dict.fromkeys(chain, known[at])
-        origin = (known[at] for at in range(len(versions)))
-        found[name] = [None if at is None or versions[at].op == REJECTED else at for at in origin]
+            source = known[at]
+            for at in reversed(chain):
+                if name in versions[at].kept and (source is None or ranks[source] <= ranks[at]):
+                    source = at
+                known[at] = source
+        lost = {at for at, each in enumerate(versions) if each.op == REJECTED and name not in each.kept}
+        found[name] = [None if known[at] in lost else known[at] for at in range(len(versions))]
     return found
 
 

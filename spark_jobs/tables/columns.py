@@ -28,7 +28,9 @@ RECORD = t.StructType(
 )
 """The columns that every table starts with."""
 _SCHEMA_COLUMNS = (f"{PREFIX}schema_id", f"{PREFIX}schema_name")
-RESERVED = frozenset({*RECORD.names, f"{PREFIX}id", f"{PREFIX}key_json", f"{PREFIX}change", *_SCHEMA_COLUMNS})
+RESERVED = frozenset(
+    {*RECORD.names, *(PREFIX + name for name in ("id", "key_json", "change", "kept")), *_SCHEMA_COLUMNS}
+)
 """Those beyond `RECORD` are the job's only in a table that adds them to its records."""
 
 

@@ -95,7 +95,8 @@ class BatchWriter:
             if self.keyed is not None:
                 files, rejected = Files(frame.sparkSession, self.path), batch.rejected if batch.failed else None
                 rows, matching, state = self.keyed.resolve(table, files, rows, rejected, state)
-            if self.upsert and batch.accepted:
+            # Even a rejected change event can change a stored row.
+            if self.upsert and (batch.accepted or (self.keyed is not None and not rows.isEmpty())):
                 table._commit(head, end, state, lambda: table.upsert(rows, "batch", matching))
             else:
                 ordered = rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3])

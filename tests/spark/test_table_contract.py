@@ -1,6 +1,7 @@
 """A run or a record that differs from what the table was written with, and change data across batches."""
 
 import json
+import shutil
 from pathlib import Path
 
 from confluent_kafka import Producer
@@ -11,11 +12,13 @@ from tests.spark.tables import (
     AvroFolder,
     Record,
     committed_records,
+    erase_history,
     read_table,
     send,
     sql_name,
     table_command,
     values,
+    way_back,
 )
 from tests.spark.test_change_data import NOW_MS, UNCHANGED, event
 from tests.spark.test_table import job, kind  # noqa: F401
@@ -122,9 +125,44 @@ def test_the_state_of_each_key_outlives_its_batch(job, kind, cluster, tmp_path):
     send(cluster, changes.topic, [event("d", 30, 100 + n) for n in range(6)])
     assert "is missing, which has the table's deleted and rejected keys" in job.fail(*changes.command)
     (tmp_path / "keys").rename(changes.path / "_odradek_keys")
+    part = min(changes.path.glob("_odradek_keys/[0-9]*"))
+    saved, (first, *others) = shutil.copytree(part, tmp_path / "part"), part.glob("*.parquet")
+    first.write_bytes(first.read_bytes()[:-1])
+    assert f"{part.name} is damaged" in job.fail(*changes.command)
+    for each in (first, *others):
+        each.unlink()
+    assert f"{part.name} is missing" in job.fail(*changes.command)
+    shutil.copytree(saved, part, dirs_exist_ok=True)
     changes.apply(options=["--option", "maxOffsetsPerTrigger=1", "--retention", "0h"])
     assert len(list((changes.path / "_odradek_keys").glob("[0-9]*"))) == 1
     assert changes.apply(event("u", 19, 7, body="deleted"), event("u", 31, 2, body=UNCHANGED)) == expected
+
+
+def test_a_placeholder_overtakes_its_value_after_partitions_were_added(job, kind, cluster, tmp_path):
+    changes = Changes(job, kind, cluster, tmp_path)
+    changes.apply(*(event("c", key, key, body="old") for key in range(1, 6)))
+    changes.move(event("d", 24, 4, 1), "__debezium.newkey")
+    early = [event("u", 20 + key, key, 1, body=UNCHANGED) for key in (1, 2, 3, 5)]
+    early += [event("u", 19, 3, 1, body="newest"), event("c", 24, 6, 1, body=UNCHANGED)]
+    early.sort(key=lambda each: json.loads(each.value)["source"]["lsn"])
+    assert changes.apply(*early) == [(1, "old"), (2, "old"), (3, "newest"), (5, "old"), (6, "old")]
+    kept = read_table(kind, changes.path).sort_by("id")["_kafka_kept"][0].as_py()
+    assert kept == [("body", f"2023-11-14T22:13:20.001000Z {1:020}")]
+    late = [event("u", 10 + key, key, body="new", n=2**64 if key == 2 else None) for key in range(1, 5)]
+    assert changes.apply(*late) == [(1, "new"), (2, None, "body"), (3, "newest"), (5, "old"), (6, "new")]
+    assert changes.apply(event("u", 15, 5, body="new", n=2**64))[3:] == [(5, None, "body"), (6, "new")]
+
+
+def test_a_change_of_the_key_is_read_again_after_an_expired_rollback(job, kind, cluster, tmp_path):
+    changes = Changes(job, kind, cluster, tmp_path)
+    changes.apply(event("c", 1, 1, body="old"))
+    back = way_back(job, kind, changes.path)
+    send(cluster, changes.topic, [event("u", 2, 1, body="new")])
+    changes.move(event("d", 3, 1), "__debezium.newkey")
+    assert changes.apply(event("c", 3, 2, 1, body=UNCHANGED)) == [(2, "new")]
+    job.sql(back)
+    erase_history(job, kind, changes.path)
+    assert changes.apply() == [(2, "new")]
 
 
 def test_tables_of_the_previous_release_adopt_a_contract(job, kind, cluster, tmp_path):

@@ -28,8 +28,6 @@ class Database:
         self.rows, self.partitions, self.rejected = {}, [[] for _ in range(PARTITIONS)], 0
         self.key, self.scale, self.has_flag = "id", 2, False
         self._lsn, self._time_ms, self._shift = 1000, 1_700_000_000_000, 0
-        # The keys whose last value of `body` is in the partition that they have now.
-        self._settled = set()
 
     def change(self):
         """One random statement."""
@@ -40,15 +38,15 @@ class Database:
             self._write("c", key)
         elif draw < 0.2:
             self._delete(key)
-        elif draw < 0.45 and other not in self.rows and key in self._settled:
+        elif draw < 0.45 and other not in self.rows:
             self.rows[other] = self._delete(key, [("__debezium.newkey", self._key(other))])
-            self._settled.add(other)
+            self.rows[other]["left"] = [*self.rows[other]["left"], (key, self._shift)]
             self._write("c", other, keeps_body=True)
         else:
             if draw > 0.85:
-                self._write("u", key, keeps_body=draw > 0.93 and key in self._settled, day=2**31 - 1)
+                self._write("u", key, keeps_body=draw > 0.93, day=2**31 - 1)
                 self._lsn += 2
-            self._write("u", key, keeps_body=draw > 0.55 and key in self._settled)
+            self._write("u", key, keeps_body=draw > 0.55)
 
     def rename_key(self):
         self.key = "order_id"
@@ -60,7 +58,7 @@ class Database:
         self.has_flag = True
 
     def repartition(self):
-        self._shift, self._settled = 1, set()
+        self._shift = 1
 
     def restore(self):
         """Positions start again. The odd ones are new."""
@@ -79,8 +77,10 @@ class Database:
             "price": Decimal(unscaled).scaleb(-self.scale),
         }
         row |= {"may_lack": old["may_lack"] if keeps_body else day != 1, "flag": self.has_flag or None}
+        row["left"] = old["left"] if keeps_body else []
         self.rows[key], self.rejected = row, self.rejected + (day != 1)
-        self._settled.add(key)
+        for each in self.rows.values():  # a key's next row may replace it before the change of its key is read
+            each["may_lack"] |= any(left == key and shift != self._shift for left, shift in each["left"])
         price = base64.b64encode(unscaled.to_bytes(4)).decode()
         after = {self.key: key, "body": UNCHANGED if keeps_body else row["body"], "price": price, "day": day}
         self._send(key, op, after | {"_deleted": True} if self.has_flag else after)

@@ -376,6 +376,21 @@ def test_a_value_passes_a_rejected_event_only_if_that_left_it_unchanged():
     assert (found["a"][2], found["b"][2]) == (0, None)
 
 
+@pytest.mark.parametrize(
+    ("late", "expected"),
+    [
+        (Version("k", "u", "3", [], "3"), 0),
+        (Version("k", "u", "1", [], "1"), 1),
+        (Version("k", "u", "3", ["a"], "3"), 1),
+        (Version("k", "x", "3", [], "3"), None),
+        (Version("k", "x", "3", [], "3", {"a": "3"}), 0),
+    ],
+)
+def test_a_kept_value_yields_only_to_a_later_one(late, expected):
+    stored, event = Version("k", "u", "4", [], "4", {"a": "2"}), Version("k", "u", "5", ["a"], "5")
+    assert origins([late, stored, event])["a"][1:] == [expected, expected]
+
+
 def test_the_positions_of_sql_server():
     sources = [{"commit_lsn": "0000002a:00000f00:0005", "change_lsn": f"0000002a:00000f00:000{n}"} for n in (2, 3)]
     events = [encoded({"op": "d", "source": {**each, "ts_ms": 1}}) for each in sources]
