@@ -50,6 +50,10 @@ class Checkpoint:
             found = self.position(committed or 0)
         except (ValueError, IndexError):
             return None
+        except Exception as error:  # Hadoop renames a local file and its checksum separately
+            if "ChecksumException" not in str(error):
+                raise
+            return None
         offsets = found.query_start if committed is None else found.offsets
         return None if offsets is None else Position(offsets, found.topic_ids, left=found.left)
 

@@ -24,6 +24,7 @@ from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
 from odradek.spark_jobs.options import ALL_COLUMNS, ReadOptions
+from odradek.spark_jobs.tables._collisions import reported_collisions
 from odradek.spark_jobs.tables.jars import DELTA, ICEBERG, with_jars
 from odradek.spark_jobs.write_options import WriteOptions
 
@@ -50,6 +51,7 @@ def open_table(kind: str, path: str, identifier: str | None, spark: Any) -> Tabl
     return DeltaTable(spark, path) if kind == DELTA else IcebergTable(spark, path, identifier)
 
 
+@reported_collisions()
 def run(
     spark: Any,
     path: str,
@@ -71,7 +73,7 @@ def run(
     schema_columns: bool | None = None,
 ) -> dict[str, Any]:
     """Write new records to the table until caught up, or forever with ``every``. Raises click.ClickException."""
-    from odradek.spark_jobs.tables._batches import interval_ms, write_batches
+    from odradek.spark_jobs.tables._batches import interval_ms, own_session, write_batches
     from odradek.spark_jobs.tables._contract import bind
     from odradek.spark_jobs.tables.writer import BatchWriter
 
@@ -92,9 +94,10 @@ def run(
         ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
     write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact, bool(retention))
     options = ReadOptions.parse(with_defaults(source_options), streaming=True)
-    position = write.resume(spark, options, resume_from)
     write.keyed = keyed if keyed is not None and keyed.options else None
-    totals = write_batches(spark, write, checkpoint, options, position, every_ms)
+    with own_session(spark) as session:
+        position = write.resume(session, options, resume_from)
+        totals = write_batches(session, write, checkpoint, options, position, every_ms)
     compacted = write.maintain(table, has_grown=totals["records"] > 0)
     return {**{name: totals[name] for name in ("batches", "records", "dead_letters")}, "files_compacted": compacted}
 

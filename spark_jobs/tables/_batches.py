@@ -46,11 +46,14 @@ def write_batches(
     at: Position | None,
     every: int | None,
 ) -> Counter[str]:
-    """Write the records after ``at`` until caught up, or forever, a batch ``every`` ms. Returns the summed counts."""
+    """Write the records after ``at`` until caught up, or forever, a batch ``every`` ms. Returns the summed counts.
+
+    ``spark`` must be an `own_session`.
+    """
     totals: Counter[str] = Counter()
     clock = SystemClock()
     await_open_transactions(options, at.offsets if at else {})
-    with ClusterMetadata(options) as metadata, _own_session(spark) as session:
+    with ClusterMetadata(options) as metadata:
         planner, group = StreamPlanner(options, metadata, clock), metadata.group_commits()
         if every is None:
             planner.prepare_available_now()
@@ -60,7 +63,7 @@ def write_batches(
                 following = planner.latest_offset(start, None)
                 end = Position.parse(following)
                 is_due = following != start
-                records = is_due and read_ranges(session, metadata, options, planner.ranges(start, following), end)
+                records = is_due and read_ranges(spark, metadata, options, planner.ranges(start, following), end)
             except (ApiError, OSError) as error:
                 raise SubscriptionError(str(error)) from None
             if is_due:
@@ -78,7 +81,7 @@ def write_batches(
 
 
 @contextlib.contextmanager
-def _own_session(spark: Any) -> Iterator[Any]:
+def own_session(spark: Any) -> Iterator[Any]:
     """A copy of the session. A commit's offsets are among its settings, which no other thread's write may see."""
     if not is_connect(spark):
         yield type(spark)(spark.sparkContext, spark._jsparkSession.cloneSession())

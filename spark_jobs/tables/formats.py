@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import re
+import uuid
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
@@ -31,7 +32,7 @@ MODE_PROPERTY = "odradek.mode"
 _OWN = "odradek."
 _PARTITIONING, _UNPARTITIONED, _NOTE = "odradek.partitioning", "odradek.awaits-columns", "odradek.progress"
 _PLAIN = (MODE_PROPERTY, _UNPARTITIONED)
-_NOTES = "_odradek_offsets"
+_NOTES, _NOTE_STEPS = "_odradek_offsets", 2**24
 _SUMMARY_KEY = "odradek.commit"
 _ICEBERG_CATALOG = "org.apache.iceberg.spark.SparkCatalog"
 _HINT = "metadata/version-hint.text"
@@ -353,7 +354,8 @@ class DeltaTable(Table):
     def save_note(self, text: str) -> None:
         """A file, because a change of properties would fail the concurrent commits of others."""
         numbers = self._note_numbers()
-        self._files.write(f"{_NOTES}/{max(numbers, default=0) + 1}", text)
+        step = 1 + uuid.uuid4().int % _NOTE_STEPS  # two runs must not write the same file
+        self._files.write(f"{_NOTES}/{max(numbers, default=0) + step}", text)
         self._files.change([], [f"{_NOTES}/{each}" for each in numbers[:-3]])  # a reader may have listed the others
 
     def compact(self) -> int:

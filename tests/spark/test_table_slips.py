@@ -3,6 +3,8 @@
 import contextlib
 from unittest import mock
 
+import click
+import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from tests.spark.table_driver import MOMENTS
@@ -32,6 +34,48 @@ def test_a_second_run_writes_other_dead_letters_first(job, kind, cluster, tmp_pa
     assert "another run of this table has written to it" in first.stderr
     assert "Traceback" not in first.stderr
     pipeline.check()
+
+
+def test_a_second_run_in_the_session_adds_a_column_while_the_first_recovers(job, kind, cluster, tmp_path):
+    pipeline = Pipeline(cluster, kind, tmp_path)
+    pipeline.produce(-1)
+    job.crash("letters", *pipeline.command)
+    pipeline.produce(0)
+    assert "another job writes to it" in job.interrupted("committing", pipeline.command, *pipeline.command).stderr
+    pipeline.check()
+
+
+def run_that_collides(spark, kind, path, source):
+    """Runs in the driver: another run deletes the checkpoint while this one writes it."""
+    from odradek.spark_jobs._driver.session import Files
+    from odradek.spark_jobs.jobs import table
+    from odradek.spark_jobs.tables import decoding
+
+    move = Files.move
+
+    def disturbed(files, source, target):
+        if target.endswith("offsets/0"):
+            files.delete(table.checkpoint_name(kind))
+        move(files, source, target)
+
+    with mock.patch.object(Files, "move", disturbed), pytest.raises(click.ClickException) as raised:
+        table.run(spark, path, source, decoding.RawValues(), kind=kind)
+    return raised.value.message
+
+
+def test_two_runs_rewrite_the_checkpoint_at_once(job, kind, cluster, tmp_path):
+    topic, path = make_topic(cluster, 1), tmp_path / "t"
+    command = table_command(cluster, kind, path, topic, "--no-compact")
+    job.run(*command)
+    send(cluster, topic, [Record(None, b"a")])
+    source = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic}
+    assert "run one job per table" in job.call(run_that_collides, kind, path, source)
+    assert job.run(*command)["records"] == 0
+    offsets = path / "_odradek_table" / kind / "offsets" / "0"
+    offsets.write_text(offsets.read_text().replace("1", "2"))  # one run's file with the other's checksum
+    send(cluster, topic, [Record(None, b"b")])
+    assert job.run(*command)["records"] == 1
+    assert read_table(kind, path)["value"].to_pylist() == [b"a", b"b"]
 
 
 def test_others_commit_while_the_job_does(job, kind, cluster, tmp_path):
