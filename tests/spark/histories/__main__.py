@@ -74,8 +74,8 @@ def main():
         url = stack.enter_context(lenient_registry(cluster, directory / "registry")).url
         for kind in options.format:
             (directory / kind).mkdir()
-            with Jobs(kind, directory / kind) as jobs:
-                chosen = (each for each in histories if each.table == kind)
+            chosen = [each for each in histories if each.table == kind]
+            with Jobs(kind, directory / kind, len(chosen)) as jobs:
                 failed += [
                     each.seed for each in chosen if not _check(each, cluster, url, jobs, directory / str(each.seed))
                 ]

@@ -6,10 +6,11 @@ from tests.spark.table_driver import SMALL, driver, jar_environment
 from tests.spark.tables import RELEASES
 
 # Planning takes nearly all the time, and Spark takes a stack trace for each step of it.
-_JVM = "-XX:+UseSerialGC -XX:ReservedCodeCacheSize=400m -Xms2g -Xmn1g -XX:MaxJavaStackTraceDepth=40 -XX:-BytecodeVerificationRemote"
+JVM = "-XX:+UseSerialGC -XX:ReservedCodeCacheSize=400m -Xms2g -Xmn1g -XX:MaxJavaStackTraceDepth=40"
+OPTIMIZE_FROM = 10
+"""The number of histories for which the optimizing compiler saves more than it takes."""
 SETTINGS = {
     **SMALL,
-    "spark.driver.extraJavaOptions": _JVM,
     "spark.driver.memory": "2g",
     "spark.broadcast.compress": "false",
     # With a class loader for each run's session, no generated class would be used again.
@@ -23,19 +24,21 @@ SETTINGS = {
     "spark.sql.maxPlanStringLength": "100",
     "spark.sql.ui.explainMode": "simple",
 }
-ARGUMENTS = ["--master", "local[1]", *(f"--conf={key}={value}" for key, value in SETTINGS.items())]
 
 
 class Jobs(contextlib.ExitStack):
     """Calling it returns the driver for a table format, which is replaced after a kill."""
 
-    def __init__(self, kind, directory):
+    def __init__(self, kind, directory, histories=1):
         super().__init__()
         self._kind, self._directory, self._driver = kind, directory, None
+        jvm = JVM if histories >= OPTIMIZE_FROM else f"{JVM} -XX:TieredStopAtLevel=1"
+        settings = {**SETTINGS, "spark.driver.extraJavaOptions": jvm}
+        self._arguments = ["--master", "local[1]", *(f"--conf={key}={value}" for key, value in settings.items())]
 
     def __call__(self):
         if self._driver is None or not self._driver.is_alive():
             self.close()
             environment = jar_environment(RELEASES[self._kind])
-            self._driver = self.enter_context(driver(self._directory, environment, ARGUMENTS))
+            self._driver = self.enter_context(driver(self._directory, environment, self._arguments))
         return self._driver
