@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import hashlib
 import re
-import uuid
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
@@ -354,7 +353,7 @@ class DeltaTable(Table):
     def save_note(self, text: str) -> None:
         """A file, because a change of properties would fail the concurrent commits of others."""
         numbers = self._note_numbers()
-        step = 1 + uuid.uuid4().int % _NOTE_STEPS  # two runs must not write the same file
+        step = SystemChance().randrange(1, _NOTE_STEPS)  # two runs must not write the same file
         self._files.write(f"{_NOTES}/{max(numbers, default=0) + step}", text)
         self._files.change([], [f"{_NOTES}/{each}" for each in numbers[:-3]])  # a reader may have listed the others
 
