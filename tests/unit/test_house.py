@@ -108,7 +108,7 @@ SOURCES = {
     "controller/zk/embedded/service.py": 1,
     "spark_jobs/sink.py": 1,  # an executor's task
     "spark_jobs/tables/_memory.py": 1,  # the names of parts
-    "spark_jobs/tables/formats.py": 1,  # tells apart the attempts of two runs
+    "spark_jobs/tables/formats.py": 2,  # tell apart the attempts and the notes of two runs
     # A sequence of its own, so that a sample disturbs nobody's draws.
     "broker/metrics.py": 1,
 }
