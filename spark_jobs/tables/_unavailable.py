@@ -156,16 +156,21 @@ def _previous(versions: Sequence[Version]) -> list[int | None]:
         previous.append(at if first.identity == second.identity and first.op != DELETE else None)
     deleted: dict[str, dict[str, int]] = {}
     for each, old in zip(versions, previous, strict=False):
-        if each.op == DELETE and each.position and old is not None and not _is_from(versions[old], each.position):
+        if each.op == DELETE and each.position and old is not None and not _is_from(versions[old], each):
             deleted.setdefault(each.position, {}).setdefault(each.identity, old)
     for at, each in enumerate(versions):
         if each.op == CREATE:
             own, rows = previous[at], list(deleted.get(each.position or "", {}).values())
-            is_repeated = own is not None and _is_from(versions[own], each.position)
+            is_repeated = own is not None and _is_from(versions[own], each)
             previous[at] = rows[0] if len(rows) == 1 else own if is_repeated else None
     return previous
 
 
-def _is_from(version: Version, position: str | None) -> bool:
-    """Whether a version is from that position or a later one. A snapshot's may be ahead of later changes."""
-    return bool(version.op != SNAPSHOT and version.position and position and version.position >= position)
+def _is_from(version: Version, change: Version) -> bool:
+    """Whether a version is from the position of a change or a later one.
+
+    A snapshot's position may be ahead of later changes, and so may one from before the database was restored.
+    """
+    if version.op == SNAPSHOT or version.rank < change.rank:
+        return False
+    return bool(version.position and change.position and version.position >= change.position)

@@ -391,6 +391,11 @@ def test_a_kept_value_yields_only_to_a_later_one(late, expected):
     assert origins([late, stored, event])["a"][1:] == [expected, expected]
 
 
+def test_a_key_changes_after_the_positions_have_started_again():
+    old = [Version("a", "c", "9", [], "monday 9"), Version("a", "d", "1", [], "tuesday 1")]
+    assert origins([*old, Version("b", "c", "1", ["x"], "tuesday 1")])["x"][2] == 0
+
+
 def test_the_positions_of_sql_server():
     sources = [{"commit_lsn": "0000002a:00000f00:0005", "change_lsn": f"0000002a:00000f00:000{n}"} for n in (2, 3)]
     events = [encoded({"op": "d", "source": {**each, "ts_ms": 1}}) for each in sources]
