@@ -7,6 +7,7 @@ but does not remove it.
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from typing import Final, NamedTuple, Protocol
 
@@ -40,11 +41,15 @@ class TopicRegistry(Protocol):
 
 
 class TopicIds:
-    """Thread-safe."""
+    """Thread-safe. Reviews take turns, so that none replaces the findings of a later one.
+
+    The tests are lock-free: a review fills `_outdated` before it clears `_unverified`, and they read in reverse order.
+    """
 
     def __init__(self, topics: TopicsView, registry: TopicRegistry | None) -> None:
         self._topics = topics
         self._registry = registry
+        self._reviewing = threading.Lock()
         self._outdated: dict[str, bytes] = {}
         """Ids that the metadata cache had when the registry already had another, by topic name."""
         self._unverified: dict[str, bytes] = {}
@@ -65,8 +70,8 @@ class TopicIds:
         """A test for stale offsets, except those that may be newer than the metadata cache."""
         ids, unverified, is_stale = self._topics().topic_ids, self._unverified, self.stale_test()
         return lambda partition, value: (
-            is_stale(partition, value)
-            and (value.topic_id == _DELETED or ids.get(partition.topic) != unverified.get(partition.topic))
+            (value.topic_id == _DELETED or ids.get(partition.topic) != unverified.get(partition.topic))
+            and is_stale(partition, value)
         )
 
     def gone_test(self) -> OffsetTest:
@@ -92,17 +97,18 @@ class TopicIds:
         names = {each.topic for offsets in stores for each in offsets.partitions()}
         if not names or self._registry is None:
             return
-        cached = self._topics().topic_ids
-        found = self._registry.find(names, partition, leader_epoch)
-        if found is None:
-            is_stale = self.stale_test()
-            hidden = {each.topic for offsets in stores for each in offsets.matching(is_stale)}
-            self._unverified.update((name, cached[name]) for name in hidden & cached.keys())
-            return
-        for name, registered in found.items():
-            self._unverified.pop(name, None)
-            if name in cached and cached[name] != registered.topic_id:
-                self._outdated[name] = cached[name]
+        with self._reviewing:
+            cached = self._topics().topic_ids
+            found = self._registry.find(names, partition, leader_epoch)
+            if found is None:
+                is_stale = self.stale_test()
+                hidden = {each.topic for offsets in stores for each in offsets.matching(is_stale)}
+                self._unverified.update((name, cached[name]) for name in hidden & cached.keys())
+                return
+            for name, registered in found.items():
+                if name in cached and cached[name] != registered.topic_id:
+                    self._outdated[name] = cached[name]
+                self._unverified.pop(name, None)
 
         def id_for(where: TopicPartition, stored: bytes) -> bytes:
             topic = found.get(where.topic)

@@ -1,10 +1,14 @@
 """Offsets belong to a topic id, so a coordinator need not see a deletion."""
 
 import copy
+import itertools
+import sys
+import threading
 
 import pytest
 
 from odradek.broker.groups.lag import LagMeasurement
+from odradek.broker.groups.offsets._topic_ids import TopicIds
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.network.protocol.messages.offset_commit_value import OffsetCommitValue
@@ -169,3 +173,58 @@ def test_a_load_keeps_the_offset_of_a_partition_that_a_restored_registry_lacks()
     store.restart()
     store.topics.set("t", 2)
     assert store.running.committed() == without_registry(store) == {"t-1": 500}
+
+
+def interrupted(work, other, step):
+    """Run `other` at this call or return within `work`, as another thread could. False if there are fewer."""
+    steps = itertools.count()
+    sys.setprofile(lambda *_: next(steps) == step and other())
+    try:
+        work()
+    finally:
+        sys.setprofile(None)
+    return next(steps) > step
+
+
+@pytest.mark.parametrize("order", [1, -1], ids=["a removal within a load", "a load within a removal"])
+def test_the_load_of_another_partition_makes_no_new_offset_removable(order):
+    store = Store()
+    outdated = copy.deepcopy(store.topics)
+    store.recreate()
+    store.commit(3)
+    group, removed = store.running.owned.find("g"), []
+
+    def overlap(step):
+        ids, store.registry.is_down = TopicIds(lambda: outdated, store.registry), True
+        ids.review([group], 0, 0)
+        store.registry.is_down = False
+        both = lambda: ids.review([group], 1, 0), lambda: removed.extend(group.offsets.matching(ids.removable_test()))
+        return interrupted(*both[::order], step)
+
+    assert len(list(itertools.takewhile(overlap, itertools.count()))) > 10
+    assert not removed
+
+
+def test_a_slow_load_does_not_undo_what_a_later_one_has_found():
+    store = Store()
+    store.commit(1)
+    early, cache = store.running.owned.find("g"), [copy.deepcopy(store.topics)]
+    store.recreate()
+    second = copy.deepcopy(store.topics)
+    store.recreate()
+    store.restart()
+    store.commit(3)
+    late, find = store.running.owned.find("g"), store.registry.find
+    ids = TopicIds(lambda: cache[0], store.registry)
+    later_load = threading.Thread(target=ids.review, args=([late], 1, 0))
+
+    def find_slowly(*arguments):
+        cache[0], store.registry.find = second, find
+        later_load.start()
+        later_load.join(0.2)
+        return find(*arguments)
+
+    store.registry.find = find_slowly
+    ids.review([early], 0, 0)
+    later_load.join()
+    assert not late.offsets.matching(ids.removable_test())
