@@ -13,7 +13,7 @@ from typing import NamedTuple
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
-from odradek.log.errors import OffsetMovedError
+from odradek.log.errors import CorruptRecordError, OffsetMovedError, OffsetOutOfRangeError
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.fetch_data import FetchIsolation
@@ -80,10 +80,20 @@ def copy_slice(partition: Partition, max_bytes: int) -> Slice:
         cuts = partition.truncations
         offset = future.log_end_offset
         end = current.log_end_offset
+
+    def is_void() -> bool:
+        return partition.log is not current or partition.future_log is not future or partition.truncations != cuts
+
     # Cold pages may have to come from the disk, so the partition is not held up by the read.
-    data = _read(current, offset, max_bytes)
+    try:
+        data = _read(current, offset, max_bytes)
+    except (EOFError, CorruptRecordError, OffsetOutOfRangeError):
+        with partition.lock:
+            if is_void() or offset < current.log_start_offset:
+                return Slice(Progress.COPIED)
+        raise
     with partition.lock:
-        if partition.log is not current or partition.future_log is not future or partition.truncations != cuts:
+        if is_void():
             return Slice(Progress.COPIED)
         _append(partition, current, future, data)
         caught_up = future.log_end_offset >= end or not data

@@ -15,6 +15,7 @@ from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.errors import StorageError
+from odradek.log.files.file_range import LogFileRange
 from odradek.log.management.manager import LogManager, LogManagerSettings
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.retention import delete_old_segments
@@ -156,6 +157,34 @@ def test_a_move_while_records_come(broker: Broker) -> None:
     broker.clock.advance(120_000)
     broker.scheduler.tick()
     assert not list(Path(broker.x).glob("t-0*"))
+
+
+@pytest.mark.parametrize(
+    ("owner", "change", "left"),
+    [
+        (PartitionLog, lambda partition: partition.truncate_to(1), range(1)),
+        (LogFileRange, lambda partition: partition.truncate_to(1), range(1)),
+        (PartitionLog, lambda partition: partition.log.maybe_increment_log_start_offset(4, "test"), range(4, 6)),
+    ],
+    ids=["a cut before the search", "a cut before the bytes are read", "retention"],
+)
+def test_a_move_goes_on_if_the_records_go_that_it_is_reading(broker, monkeypatch, owner, change, left):
+    partition = broker.lead()
+    for number in range(6):
+        append(partition, b"%d" % number)
+    broker.begin(partition)
+    future_log.copy_slice(partition, 150)
+    assert partition.future_log.log_end_offset == 2
+
+    def read(*arguments, **options):
+        monkeypatch.undo()
+        change(partition)
+        return owner.read(*arguments, **options)
+
+    monkeypatch.setattr(owner, "read", read)
+    copy_all(partition)
+    assert future_log.exchange(partition, broker.log_manager, 1 << 16)
+    assert contents(partition.log) == [(number, b"%d" % number) for number in left]
 
 
 def test_more_than_a_slice_is_not_copied_while_the_partition_is_held_up(broker: Broker) -> None:
