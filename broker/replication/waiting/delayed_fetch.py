@@ -13,6 +13,7 @@ from odradek.broker.replication.partition_reads import find_divergence
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
+from odradek.log.errors import StorageError
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -95,17 +96,20 @@ class DelayedFetch(DelayedOperation):
                     return self.force_complete()  # its role has changed
                 continue
             slot = slots.get(tp)
-            # A look without the lock: who changes any of this looks at the operation afterwards.
-            if (
-                type(slot) is Partition
-                and (log := slot.log) is not None
-                and not log.offline
-                and data.current_leader_epoch in (slot.leader_epoch, NO_EPOCH)
-                and ((not only_leader and data.last_fetched_epoch < 0) or slot.leader_id == slot.environment.broker_id)
-                and log.read_limit(isolation).message_offset == start.message_offset
-            ):
-                continue
             try:
+                # A look without the lock: who changes any of this looks at the operation afterwards.
+                if (
+                    type(slot) is Partition
+                    and (log := slot.log) is not None
+                    and not log.offline
+                    and data.current_leader_epoch in (slot.leader_epoch, NO_EPOCH)
+                    and (
+                        (not only_leader and data.last_fetched_epoch < 0)
+                        or slot.leader_id == slot.environment.broker_id
+                    )
+                    and log.read_limit(isolation).message_offset == start.message_offset
+                ):
+                    continue
                 partition = self._replicas.partitions.get_or_raise(tp)
                 with partition.lock:
                     log = partition.local_log(data.current_leader_epoch, require_leader=params.only_leader)
@@ -114,6 +118,8 @@ class DelayedFetch(DelayedOperation):
             except ApiError as error:
                 if error.code is ErrorCode.UNKNOWN_LEADER_EPOCH:
                     continue
+                return self.force_complete()
+            except StorageError:  # in the search for the limit's place; the read reports it for this partition alone
                 return self.force_complete()
             if diverges:
                 return self.force_complete()
