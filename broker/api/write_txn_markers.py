@@ -90,11 +90,23 @@ def _write_of(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, fin
         else:
             entries[tp] = batch
 
+    def is_later(tp: TopicPartition, marker_offset: int, batch_offset: int) -> bool:
+        """The append to another partition can outlast the request, its repetition and the transaction."""
+        if batch_offset >= 0:
+            return batch_offset > marker_offset
+        log = broker.replica_manager.partitions.get_log(tp)
+        entry = None if log is None else log.producers.last_entry(marker.producer_id)  # lock-free: one look-up
+        return entry is not None and entry.current_txn_first_offset is not None
+
     def appended(appends: Mapping[TopicPartition, PartitionAppendResult]) -> None:
         for tp, result in appends.items():
             errors[tp] = result.error
-        decided = [tp.partition for tp in entries if tp.topic == OFFSETS_TOPIC and errors[tp] is ErrorCode.NONE]
-        complete = broker.group_coordinator.on_transaction_completed
+        decided = {
+            tp.partition: partial(is_later, tp, result.base_offset)
+            for tp, result in appends.items()
+            if tp.topic == OFFSETS_TOPIC and result.error is ErrorCode.NONE
+        }
+        complete = broker.group_coordinator._on_markers
         if decided:
             # The response lets the next transaction begin, whose offsets must not be decided with these.
             complete(marker.producer_id, decided, marker.transaction_result, lambda: finish(errors))

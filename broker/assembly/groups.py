@@ -10,6 +10,7 @@ from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
 from odradek.broker.groups.share.services import ShareServices
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
+from odradek.log.topic_partition import TopicPartition
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import BackgroundScheduler
@@ -52,5 +53,7 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
             deletes_topics=broker.config.get_bool("delete.topic.enable"),
         ),
     )
+    held_in = broker.replica_manager.partitions._held_in
+    coordinator._is_held = lambda partition: held_in(TopicPartition(OFFSETS_TOPIC, partition)) is not None
     coordinator.startup()
     return coordinator

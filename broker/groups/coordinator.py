@@ -6,7 +6,7 @@ A request of the classic protocol goes to `consumer/classic_members` where its g
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -42,7 +42,7 @@ from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.meters import GroupMeters
 from odradek.broker.groups.migration import Migration
 from odradek.broker.groups.offsets._topic_ids import TopicIds, TopicRegistry
-from odradek.broker.groups.offsets.commits import OffsetCommits
+from odradek.broker.groups.offsets.commits import OffsetCommits, _IsLater
 from odradek.broker.groups.offsets.removal import OffsetRemoval
 from odradek.broker.groups.offsets.service import OffsetService
 from odradek.broker.groups.records.writer import GroupWriter
@@ -101,6 +101,10 @@ class GroupCoordinator:
         new_id = new_id or (lambda: str(random_uuid(chance)))
         self.config = config
         self._lanes = Lanes(self._scheduler)
+        self._expiring: set[int] = set()
+        """The partitions whose lane has a round of the expiry. Lock-free: one task adds, and each round discards."""
+        self._is_held: Callable[[int], bool] = lambda partition: False
+        """Whether the log directory of a partition does not respond."""
         consumer_config = consumer_config or ConsumerGroupConfig()
         meters = GroupMeters(self._metrics)
         writer = GroupWriter(log, partitions, clock, config, consumer_config.has_kafka4)
@@ -156,8 +160,7 @@ class GroupCoordinator:
         """Begin to answer, and to expire offsets."""
         self._scheduler.startup()
         interval = self.config.retention_check_interval_ms
-        expire = partial(self._for_all_groups, self.removal._expire)
-        self._scheduler.schedule("delete-expired-group-metadata", expire, interval, interval)
+        self._scheduler.schedule("delete-expired-group-metadata", self._expire, interval, interval)
         owned = self.owned
         gauge = self._metrics.gauge
         gauge(*_METRICS, "NumOffsets", lambda: sum(len(group.offsets) for group in owned.groups_with_offsets()))
@@ -205,33 +208,50 @@ class GroupCoordinator:
 
         `on_done` is called once its offsets have taken effect or were dropped.
         """
+        self._on_markers(producer_id, dict.fromkeys(partitions, lambda _: False), commit, on_done)
+
+    def _on_markers(
+        self, producer_id: int, markers: Mapping[int, _IsLater], commit: bool, on_done: Callable[[], None]
+    ) -> None:
+        """`on_transaction_completed` for a caller that may be late. `markers` is by partition."""
 
         def complete(partition: int, done: Callable[[None], None]) -> None:
             try:
-                self._commits.complete_transaction(producer_id, {partition}, commit)
+                self._commits._complete(producer_id, {partition}, commit, markers[partition])
             finally:
                 done(None)
 
         def start(partition: int, done: Callable[[None], None]) -> None:
             self._lanes.submit(partition, partial(complete, partition, done))
 
-        gather(partitions, start, lambda _: on_done())
+        gather(markers, start, lambda _: on_done())
 
     def on_partitions_deleted(self, partitions: Iterable[TopicPartition]) -> None:
         """Topics were deleted: their offsets go from every group, in the background."""
-        self._for_all_groups(partial(self.removal._remove_partitions, frozenset(partitions)))
-        if self._share is not None:
-            self._share.on_topics_deleted()
-
-    def _for_all_groups(self, work: Callable[[list[GroupBase]], None]) -> None:
-        """In the background, once for each partition, with the groups that have offsets there when its turn comes."""
+        gone = frozenset(partitions)
 
         def run(partition: int) -> None:
-            if groups := self.owned._groups_with_offsets_in(partition):
-                work(groups)
+            groups = self.owned._groups_in(partition)
+            self.removal._remove_partitions(gone, (each for each in groups if isinstance(each, GroupBase)))
+            if self._share is not None:
+                self._share._check_topics([each for each in groups if isinstance(each, ShareGroup)])
 
         for partition in range(self.owned.partitions):
             self._lanes.submit(partition, partial(run, partition))
+
+    def _expire(self) -> None:
+        """A held directory would refuse the tombstones, so its groups wait for the next round."""
+
+        def run(partition: int) -> None:
+            self._expiring.discard(partition)
+            groups = [each for each in self.owned._groups_in(partition) if isinstance(each, GroupBase)]
+            if groups and not self._is_held(partition):
+                self.removal._expire(groups)
+
+        for partition in range(self.owned.partitions):
+            if partition not in self._expiring:
+                self._expiring.add(partition)
+                self._lanes.submit(partition, partial(run, partition))
 
     def _load(self, partition: int, leader_epoch: int, waited_ms: int = 0) -> None:
         if waited_ms and not self.owned.has_failed_at(partition, leader_epoch):

@@ -121,10 +121,10 @@ class GroupMetadataManager:
         """Every group of a type that has committed offsets."""
         return [group for group in self.all_groups() if isinstance(group, GroupBase)]
 
-    def _groups_with_offsets_in(self, partition: int) -> list[GroupBase]:
+    def _groups_in(self, partition: int) -> list[Group]:
         with self._ownership.lock:
             owned = self._ownership.get(partition)
-            return [] if owned is None else [each for each in owned.loaded.values() if isinstance(each, GroupBase)]
+            return [] if owned is None else list(owned.loaded.values())
 
     def _groups_beside(self, group_id: str) -> Groups:
         owned = self._ownership.get(self.partition_of(group_id))

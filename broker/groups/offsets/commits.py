@@ -26,6 +26,8 @@ Offsets = dict[TopicPartition, OffsetAndMetadata]
 Results = dict[TopicPartition, ErrorCode]
 Commit = tuple[Committer, Offsets, Callable[[Results], None]]
 """One OffsetCommit request: who commits what, and the callback for the results."""
+_IsLater = Callable[[int], bool]
+"""Whether a pending commit follows a marker in the log. It takes the batch's offset, or -1 while that is unknown."""
 
 _METADATA = itemgetter(OffsetAndMetadata._fields.index("metadata"))
 
@@ -185,6 +187,9 @@ class OffsetCommits:
 
     def complete_transaction(self, producer_id: int, partitions: set[int], commit: bool) -> None:
         """Markers of the producer were written to these partitions: its offsets there take effect or are dropped."""
+        self._complete(producer_id, partitions, commit, lambda _: False)
+
+    def _complete(self, producer_id: int, partitions: set[int], commit: bool, is_later: _IsLater) -> None:
         with self._lock:
             open_groups = list(self._open.get(producer_id, ()))
         for group_id in open_groups:
@@ -193,6 +198,9 @@ class OffsetCommits:
             group = self._owned.find(group_id)
             if isinstance(group, GroupBase):
                 with group.lock:
+                    pending = group.offsets.pending_txn.get(producer_id)
+                    if pending and all(is_later(each.batch_offset) for each in pending.values()):
+                        continue  # a repeated marker has ended the transaction, and these are of the next
                     if not group.is_dead or group.is_replaced:
                         group.offsets.complete_txn(producer_id, commit)
             self._close(producer_id, group_id)

@@ -78,12 +78,13 @@ class ShareGroupCoordinator:
 
     def on_topics_deleted(self) -> None:
         """Delete the state of deleted topics, in the background."""
+        self._scheduler.schedule_once(
+            "delete-share-state-of-deleted-topics", lambda: self._check_topics(self._directory.all())
+        )
 
-        def check_all() -> None:
-            for group in self._directory.all():
-                self._upkeep.request(group)
-
-        self._scheduler.schedule_once("delete-share-state-of-deleted-topics", check_all)
+    def _check_topics(self, groups: list[ShareGroup]) -> None:
+        for group in groups:
+            self._upkeep.request(group)
 
     # --- looking ---
 

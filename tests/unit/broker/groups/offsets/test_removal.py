@@ -1,5 +1,6 @@
 """Offsets that go: with their group, with their topic, by retention."""
 
+from collections import deque
 from typing import Any
 
 import pytest
@@ -120,3 +121,25 @@ def test_a_consumer_group_outlives_the_deletion_of_its_offsets():
     member.leave()
     assert coordinator.offsets.delete("g", [partition("t-0")]) == (E.NONE, {partition("t-0"): E.NONE})
     assert [group.state for group in coordinator.admin.list_groups()[1]] == ["Empty"]
+
+
+def test_offsets_in_a_held_directory_expire_when_their_tombstones_can_be_written():
+    store = Store(retention_check_interval_ms=HOUR, offsets_retention_ms=HOUR)
+    store.commit(500)
+    store.log.error, store.running.core._is_held = E.KAFKA_STORAGE_ERROR, lambda _: True
+    store.running.advance(2 * HOUR, HOUR)
+    store.log.error, store.running.core._is_held = E.NONE, lambda _: False
+    store.running.advance(HOUR, HOUR)
+    assert store.running.committed() == store.replayed().committed() == {}
+
+
+def test_rounds_of_the_expiry_do_not_pile_up_behind_work_that_hangs(monkeypatch):
+    store, rounds = Store(retention_check_interval_ms=HOUR), []
+    store.commit(500)
+    store.running.core._lanes._unfinished[store.number] = lane = deque([lambda: None])
+    store.running.advance(20 * HOUR, HOUR)
+    assert len(lane) == 2
+    monkeypatch.setattr(store.running.core.removal, "_expire", rounds.append)
+    store.running.core._lanes._schedule(store.number, lane)
+    store.running.advance(HOUR, HOUR)
+    assert len(rounds) == 2

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from odradek.broker.groups.share.admin import ShareOffset
+from odradek.broker.groups.share.group import ShareGroup
 from odradek.broker.groups.share.ledger import Ledger
 from odradek.broker.groups.share.state_jobs import MAX_JOBS
 from odradek.broker.groups.share.upkeep import MAX_BACKOFF_MS
@@ -14,7 +15,9 @@ from odradek.network.protocol.messages.share_group_member_metadata_key import Sh
 from odradek.network.protocol.messages.share_group_state_partition_metadata_key import (
     ShareGroupStatePartitionMetadataKey,
 )
+from odradek.timer.executor import ThreadExecutor
 from tests.support.groups import partition
+from tests.support.polling import eventually
 from tests.unit.broker.groups.share.harness import Shares
 
 DOWN = ApiError(E.COORDINATOR_NOT_AVAILABLE)
@@ -135,6 +138,21 @@ def test_state_is_deleted_only_when_the_topic_certainly_is(emptied):
     emptied.services.deleted_topics.add(topic_id)
     emptied.advance(2 * MAX_BACKOFF_MS)
     assert (emptied.starts, emptied.owned.find("g").ledger) == ({}, Ledger())
+
+
+def test_a_group_that_hangs_does_not_keep_the_state_of_other_groups_deleted_topics(emptied):
+    hanging = emptied.owned.ensure("f", ShareGroup)
+    assert emptied.owned.all_groups()[0] is hanging
+    emptied.services.deleted_topics.add(emptied.topics.topic_ids["t"])
+    emptied.topics.set("t", 0)
+    emptied.scheduler._timer._executor = ThreadExecutor("groups", 2)
+    try:
+        with hanging.lock:
+            for _ in range(3):
+                emptied.core.on_partitions_deleted([T0, T1])
+            eventually(lambda: not emptied.starts, "the deletion")
+    finally:
+        emptied.scheduler.shutdown()
 
 
 def test_a_topic_that_was_recreated_unnoticed_gets_new_state(shares):
