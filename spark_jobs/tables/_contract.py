@@ -19,7 +19,8 @@ from odradek.spark_jobs.tables.formats import Table
 
 _PROPERTY = "odradek.contract"
 _RAW, _JSON, _REGISTRY = "neither --registry nor --json-schema", "--json-schema", "--registry"
-_MIGRATE = "Run the command the same way, or add --migrate to read all further records in the new way"
+_MIGRATE = "Run the command in that way, or once with --migrate to read all further records in the new way"
+_NEW_KEYS = ". That also changes how keys are compared, and rewrites the table"
 
 
 @dataclass(frozen=True)
@@ -74,7 +75,8 @@ def bind(table: Table, values: Values, keyed: Keyed | None, *, migrate: bool, sc
         if properties.get(OPTIONS, "").startswith("--debezium") and properties[OPTIONS] != run.identity:
             raise other_identity(properties[OPTIONS], run.identity)
         evident = _evident(columns, LAYOUT_PROPERTY in properties, run)
-        _refuse(evident if stored is None else stored.differences(run), _MIGRATE)
+        advice = _MIGRATE if stored is None or stored.identity == run.identity else _MIGRATE + _NEW_KEYS
+        _refuse(evident if stored is None else stored.differences(run), advice)
     has_schemas = SCHEMA_COLUMNS_PROPERTY in properties
     wants_schemas = _wants_schema_columns(rows, run, schema_columns, has_schemas, is_blank)
     if keyed is not None:

@@ -40,7 +40,7 @@ def test_a_run_with_other_decoding_stops(job, kind, cluster, tmp_path):
     send(cluster, topic, [Record(b"k", b'{"n": 1, "_deleted": 0}')])
     job.run(*command, "--json-schema", schema)
     send(cluster, topic, [Record(b"k", b'{"n": 2, "_deleted": 1}')])
-    assert job.fail(*command).startswith("the table is written with --json-schema. Run the command the same way")
+    assert job.fail(*command).startswith("the table is written with --json-schema. Run the command in that way")
     assert "this one has none of them" in job.fail(*command, "--json-schema", write_schema(tmp_path / "b.json", "x"))
     job.run(*command, "--json-schema", schema)
     assert values(read_table(kind, path)) == [{"n": 2, "_deleted_" if kind == "iceberg" else "_deleted": 1}]
