@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from pyspark.sql import Column, DataFrame, Observation
+    from pyspark.sql import DataFrame, Observation
 
 METRICS = "from_schema_registry"
 _MAX_METRICS_NAME = 1000
@@ -89,18 +89,18 @@ def from_schema_registry(
     decoded = spark_type(make_decoder(found.place, reader, message).arrow_type)
     work = Decode(found, reader, message, column, target, mode, options, column if column in ORIGINALS else None)
     result, value, error = _decoded(frame, work, _nullable(decoded))
-    result = _observed(result, metrics, target, f.count(f.lit(1)).alias("records"), f.count(error).alias("failed"))
+    result = _observed(result, metrics, target, *map(f.expr, ("count(1) AS records", f"count({error}) AS failed")))
     if mode == DEAD_LETTER:
-        result = result.where(f.isnull(error))
-    columns = [value.alias(name) if name == target else _named(name) for name in names]
+        result = result.where(f"{error} IS NULL")
+    columns = [value if name == target else _named(name) for name in names]
     visible = result.select(*columns)
     if hidden := [name for name in ORIGINALS.values() if name in frame.columns and name not in names]:
         with_originals[visible] = result.select(*columns, *map(_named, hidden))
     return visible
 
 
-def _decoded(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, Column, Column]:
-    """The frame with the results of a `Decode`, and the columns of each row's value and error.
+def _decoded(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, str, str]:
+    """The frame with the results of a `Decode`, and the names of each row's value and error.
 
     Only the columns that it needs cross to Python, except in Spark 4.0. Observing the result keeps Spark from moving,
     repeating or dropping the function.
@@ -114,17 +114,16 @@ def _decoded(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, Column,
     results = [StructField(work.into, kind), StructField(ERROR, StringType())]
     if not _HAS_ARROW_FUNCTIONS:
         schema = StructType([*(each for each in frame.schema.fields if each.name != work.into), *results])
-        return frame.mapInArrow(work, _nullable(schema)), _named(work.into), f.col(ERROR)
+        return frame.mapInArrow(work, _nullable(schema)), _named(work.into), ERROR
     inputs = work._inputs({each.name: each.dataType.typeName() for each in frame.schema.fields})
     function = f.arrow_udf(work._of_columns(inputs), StructType(results))  # type: ignore[attr-defined]
-    result = f.col(_RESULT)
-    return frame.select("*", function(*map(_named, inputs)).alias(_RESULT)), result[work.into], result[ERROR]
+    result = frame.select("*", function(*map(_named, inputs)).alias(_RESULT))
+    return result, f"{_RESULT}.{_named(work.into)}", f"{_RESULT}.{ERROR}"
 
 
-def _named(name: str) -> Column:
-    from pyspark.sql import functions as f
-
-    return f.col(f"`{name.replace('`', '``')}`")
+def _named(name: str) -> str:
+    """No Column, for each of which PySpark records the caller's stack. Nor is it SQL, where ``${...}`` is expanded."""
+    return f"`{name.replace('`', '``')}`"
 
 
 def _check_originals(frame: DataFrame, column: str) -> None:

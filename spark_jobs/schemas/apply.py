@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, cast
@@ -34,6 +35,7 @@ MODES = (FAIL, NULL, DEAD_LETTER)
 # Records that wait to be written to the dead-letter topic: as many bytes of Arrow.
 WAITING_BYTES = 4 * 1024 * 1024
 _MAX_PROGRAMS = 256
+_JOINED_BATCHES, _JOINED_BYTES = 4, 8 * 1024 * 1024
 _HEADERS = pa.list_(pa.struct([("key", pa.string()), ("value", pa.binary())]))
 _RAW = (pa.binary(), pa.large_binary(), pa.string(), pa.large_string())
 # The headers that a dead letter has beside its own.
@@ -73,14 +75,10 @@ class Decode:
             yield from self._decoded(batches)
 
     def _decoded(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        decoder = self._decoder()
         waiting: list[pa.RecordBatch] = []
         size = 0
         try:
-            for batch in batches:
-                column, refused = _with_headers(batch, self.column, self.part)
-                decoded, errors = self.decode(decoder, column)
-                errors |= refused
+            for batch, decoded, errors in self._by_batch(iter(batches)):
                 if self.part == "key":
                     errors = {row: f"cannot decode the key: {text}" for row, text in errors.items()}
                 if errors and self.mode == FAIL:
@@ -96,6 +94,19 @@ class Decode:
                 yield self._result(batch, decoded, errors)
         finally:
             self._bury(waiting)
+
+    def _by_batch(self, batches: Iterator[pa.RecordBatch]) -> Iterator[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]:
+        """Each with its values and errors. A few are decoded at once, since each schema has a cost for every run."""
+        decoder = self._decoder()
+        while some := _next_few(batches):
+            framed = [_with_headers(each, self.column, self.part) for each in some]
+            columns = [each.cast(pa.large_binary()) for each, _ in framed]
+            decoded, errors = self.decode(decoder, pa.concat_arrays(columns) if columns[1:] else columns[0])
+            start = 0
+            for batch, (_, refused) in zip(some, framed, strict=True):
+                own = {row - start: text for row, text in errors.items() if start <= row < start + batch.num_rows}
+                yield batch, decoded.slice(start, batch.num_rows), own | refused
+                start += batch.num_rows
 
     def _inputs(self, types: Mapping[str, str]) -> list[str]:
         """The columns that it reads, of those with these names of Spark types."""
@@ -168,6 +179,15 @@ class Decode:
         if waiting and self.dead_letters is not None:
             write_batches(self.dead_letters, iter(waiting))
             waiting.clear()
+
+
+def _next_few(batches: Iterator[pa.RecordBatch]) -> list[pa.RecordBatch]:
+    some, size = [], 0
+    for batch in itertools.islice(batches, _JOINED_BATCHES):
+        some.append(batch)
+        if (size := size + batch.get_total_buffer_size()) >= _JOINED_BYTES:
+            break
+    return some
 
 
 def _with_headers(batch: pa.RecordBatch, name: str, part: str | None) -> tuple[pa.Array, dict[int, str]]:

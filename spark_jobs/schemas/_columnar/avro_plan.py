@@ -175,7 +175,19 @@ def _scalar(node: int, writer: AvroType, convert: Convert | None, kind: pa.DataT
 
 
 def _symbols(node: int, symbols: Sequence[str], convert: Convert) -> Build:
-    return lambda cells: arrays.each_value(cells.numbers(node, pa.int64()), lambda n: convert(symbols[n]), pa.string())
+    names: list[str | None] = [None] * len(symbols)
+    for number, symbol in enumerate(symbols):
+        with contextlib.suppress(*arrays.MISFITS):
+            names[number] = pa.scalar(convert(symbol), pa.string()).as_py()
+    known = pa.array(names, pa.string())
+
+    def build(cells: Cells) -> pa.Array:
+        found = known.take(cells.numbers(node, pa.int64()))
+        if known.null_count:
+            arrays.refuse(cells.written(node) & ~arrays.valid_of(found))
+        return found
+
+    return build
 
 
 def _decimals(node: int, convert: Convert, kind: pa.DataType) -> Build:

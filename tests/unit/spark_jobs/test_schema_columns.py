@@ -2,6 +2,7 @@
 
 import json
 import tracemalloc
+from dataclasses import replace
 
 import pyarrow as pa
 import pytest
@@ -10,7 +11,7 @@ from benchmarks import _orders as orders
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF, FolderRegistry, Schema
 from odradek.spark_jobs.schemas._columnar import program
-from odradek.spark_jobs.schemas.apply import NULL, Decode
+from odradek.spark_jobs.schemas.apply import NULL, Decode, DecodingError
 from odradek.spark_jobs.tables._layout import Column
 from odradek.spark_jobs.tables._placement import place
 from odradek.spark_jobs.tables._table_decoder import DecodeForTable
@@ -130,3 +131,21 @@ def test_memory_does_not_grow_with_the_number_of_batches():
     finally:
         tracemalloc.stop()
     assert used[1] - used[0] < batch.nbytes
+
+
+def test_batches_that_are_decoded_together_keep_their_rows_and_errors():
+    work = work_for(Schema(1, AVRO, '{"type": "array", "items": "long"}'))
+    rows = [[None if (n + k) % 3 == 0 else [n, k] for k in range(n % 4)] for n in range(11)]
+
+    def encoded(value):
+        return frame_head(1) + (b"\4" + bytes(2 * each for each in value) + b"\0" if value else b"\4")
+
+    batches = [pa.record_batch({"v": pa.array(map(encoded, each), pa.binary())}) for each in rows]
+    results = list(work(batches))
+    assert [each["v"].to_pylist() for each in results] == rows
+    assert [each["_error"].is_valid().to_pylist() for each in results] == [[not v for v in each] for each in rows]
+
+    failing = replace(work, mode="fail")(batches)
+    assert [next(failing)["v"].to_pylist() for _ in range(2)] == rows[:2]
+    with pytest.raises(DecodingError):
+        next(failing)
