@@ -58,6 +58,14 @@ def register_source(spark: Any, source: type[Any]) -> None:
             raise
 
 
+def _arrow_type(kind: Any) -> Any:
+    """The Arrow type of a Spark type, with timestamps in UTC."""
+    from pyspark.sql.pandas.types import to_arrow_type
+
+    zone: dict[str, Any] = {"timezone": "UTC"} if VERSION >= (4, 2) else {}
+    return to_arrow_type(kind, **zone)
+
+
 def _classes(module: str, since: tuple[int, int], names: str) -> list[Any]:
     if since > VERSION:
         return [type(name, (), {"__module__": __name__}) for name in names.split()]

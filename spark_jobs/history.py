@@ -16,20 +16,22 @@ from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Files
 from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.compat import ReadAllAvailable
-from odradek.spark_jobs.jobs.table import checkpoint_name, open_table
+from odradek.spark_jobs.jobs.table import checkpoint_name
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.position import INITIAL, Position
 from odradek.spark_jobs.resolve import earliest
 from odradek.spark_jobs.stream import StreamPlanner
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._batch import RECORD, decode_batch
 from odradek.spark_jobs.tables._contract import check_values
-from odradek.spark_jobs.tables._progress import locate, read_ranges
-from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues, Values
+from odradek.spark_jobs.tables._progress import locate
+from odradek.spark_jobs.tables._tail import Decoding, read_tail
+from odradek.spark_jobs.tables._views import open_view
+from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.jars import DELTA, ICEBERG
-from odradek.spark_jobs.tables.sql import SUBSTITUTION, _caching, _configured, quoted
+from odradek.spark_jobs.tables.sql import SUBSTITUTION, _configured, quoted
+from odradek.spark_jobs.tasks import tasks
 from odradek.timer.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -38,8 +40,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger("spark_jobs.history")
 
 _NOT_ALLOWED = ("assign", "columns", "includeheaders", "starting", "ending", "odradek.group.")
-_RECORDS_PER_TASK = 10_000
-"""The tail passes several jobs, in which a smaller task costs more to start than to run."""
 
 
 def read_history(
@@ -74,21 +74,21 @@ def read_history(
         if name.lower().startswith(_NOT_ALLOWED):
             raise OptionError(f"option {name} is not valid in read_history; filter the DataFrame instead")
     read = ReadOptions.parse(with_defaults(options), streaming=False)
-    values: Values = RawValues() if json_schema is None else JsonValues(json_schema)
+    values: Decoding = RawValues() if json_schema is None else JsonValues(json_schema)
     if registry is not None:
         values = RegistryValues(open_registry(registry, user=user, password=password, ca=ca, context=context), message)
     try:
         with _configured(spark, {SUBSTITUTION: "false"}):
             files = Files(spark, path.rstrip("/"))
-            table = open_table(format, files.uri, iceberg_table, spark)
-            if not table.exists() or table.mode() != "append":
+            table = open_view(format, files.uri, iceberg_table, spark)
+            if table is None or table.mode() != "append":
                 raise ValueError(f"{iceberg_table or path} is not a table of `odradek spark table` without --upsert")
             return _joined(spark, table, Checkpoint(files, checkpoint_name(format)), read, values)
     except click.ClickException as error:
         raise ValueError(error.message) from None
 
 
-def _joined(spark: Any, table: Table, checkpoint: Checkpoint, options: ReadOptions, values: Values) -> DataFrame:
+def _joined(spark: Any, table: Table, checkpoint: Checkpoint, options: ReadOptions, values: Decoding) -> DataFrame:
     # Only a table of an earlier release needs its checkpoint. A running job may move it at any moment.
     head, note = locate(spark, table, options, checkpoint.reached() if table.note() is None else None)
     stored: DataFrame = table.read_at(head)
@@ -103,19 +103,16 @@ def _joined(spark: Any, table: Table, checkpoint: Checkpoint, options: ReadOptio
             stored = stored.where(~f.col(c.TOPIC).isin(sorted(others)))
         ids = {topic: known for topic, known in start.topic_ids.items() if topic not in others}
         start = Position(wanted, ids, left=start.left)
-    records = _tail(spark, options, start)
-    if records is None:
+    if not (work := _tasks(options, start)):
         return stored
-    with _caching() as cached:
-        batch = decode_batch(cached(records), values, table, stored.schema, cached)
-        tail = table.with_periods(batch.rows).localCheckpoint()
-    if batch.failed:
-        logger.warning("left out %d rejected records that follow the table's offsets", batch.failed)
-    return _widened(stored, batch.schema).union(tail)
+    tail = read_tail(spark, options, work, values, table, stored.schema)
+    if tail.rejected:
+        logger.warning("left out %d rejected records that follow the table's offsets", tail.rejected)
+    return _widened(stored, tail.schema).union(tail.rows)
 
 
-def _tail(spark: Any, options: ReadOptions, start: Position | None) -> Any:
-    """The records that the job's next batch would read, or None if there are none."""
+def _tasks(options: ReadOptions, start: Position | None) -> list[Any]:
+    """Those that would read the job's next batch."""
     with ClusterMetadata(options) as metadata:
         if start is None or not start.offsets:
             metadata.partitions(options)  # a topic that neither the table nor the cluster has is an error
@@ -124,7 +121,7 @@ def _tail(spark: Any, options: ReadOptions, start: Position | None) -> Any:
         end = planner.latest_offset(begin, ReadAllAvailable())
         ranges = planner.ranges(begin, end)
         if not ranges:
-            return None
+            return []
         firsts = earliest(metadata, [(each.topic, each.partition) for each in ranges])
         for each in ranges:
             if (first := firsts[each.topic, each.partition]) > each.start:
@@ -132,8 +129,7 @@ def _tail(spark: Any, options: ReadOptions, start: Position | None) -> Any:
                     f"the table ends at offset {each.start} of {each.topic}-{each.partition}, and the topic now starts "
                     f"at {first}"
                 )
-        records = read_ranges(spark, metadata, options, ranges, Position.parse(end)).select(*RECORD)
-        return records.coalesce(1 + sum(each.size for each in ranges) // _RECORDS_PER_TASK)
+        return tasks(metadata, options, ranges, Position.parse(end).topic_ids)
 
 
 def _widened(rows: DataFrame, schema: Any) -> DataFrame:

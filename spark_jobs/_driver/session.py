@@ -277,8 +277,8 @@ class Files:
         self._path_class = getattr(self._jvm, "org.apache.hadoop.fs.Path")  # each dot would search all jars
         self._base = self._path_class(base)
         self._fs = self._base.getFileSystem(spark._jsc.hadoopConfiguration())
-        self._root = self._fs.makeQualified(self._base).toUri().getPath()
-        self.uri = str(self._fs.makeQualified(self._base).toString())
+        qualified = self._fs.makeQualified(self._base)
+        self._root, self.uri = qualified.toUri().getPath(), str(qualified.toString())
 
     def path(self, name: str) -> Any:
         """A path below the base."""
@@ -342,9 +342,22 @@ class Files:
         """The text of a small file."""
         stream = self._fs.open(self.path(name))
         try:
-            return str(getattr(self._jvm, "org.apache.commons.io.IOUtils").toString(stream, "UTF-8"))
+            return str(self._io.toString(stream, "UTF-8"))
         finally:
             stream.close()
+
+    def _line_with(self, name: str, text: str) -> str | None:
+        """The first line of a file that contains a text. What follows it is not read."""
+        stream = self._fs.open(self.path(name))
+        try:
+            lines = self._io.lineIterator(stream, "UTF-8")
+            return next((str(line) for line in lines if text in line), None)
+        finally:
+            stream.close()
+
+    @functools.cached_property
+    def _io(self) -> Any:
+        return getattr(self._jvm, "org.apache.commons.io.IOUtils")
 
 
 def _unsplit(options: Mapping[str, str]) -> dict[str, str]:

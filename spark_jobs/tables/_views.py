@@ -1,0 +1,82 @@
+"""A table as one reader sees it. Spark takes milliseconds for each question about a table, so each is asked once."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from typing import Any
+
+from odradek.spark_jobs._driver.session import is_connect
+from odradek.spark_jobs.tables._head import Head, delta_head
+from odradek.spark_jobs.tables.formats import DeltaTable, IcebergTable, Table
+from odradek.spark_jobs.tables.jars import DELTA
+
+
+def open_view(kind: str, path: str, identifier: str | None, spark: Any) -> Table | None:
+    """None if the table does not exist. Raises click.ClickException if the session lacks the format."""
+    view = _DeltaView(spark, path) if kind == DELTA else _IcebergView(spark, path, identifier)
+    if not view.exists():
+        return None
+    view.note()  # before the head, as `locate` needs it
+    view.head()
+    view.read()
+    vars(view).pop("_properties", None)  # a running job describes a column there before it adds the column
+    return view
+
+
+class _View(Table):
+    """Keeps the first answers."""
+
+    @functools.cached_property
+    def _properties(self) -> dict[str, str]:
+        return super().properties()
+
+    @functools.cached_property
+    def _note(self) -> str | None:
+        return super().note()
+
+    @functools.cached_property
+    def _head(self) -> Head:
+        return super().head()
+
+    @functools.cached_property
+    def _stored(self) -> Any:
+        return super().read_at(self._head)
+
+    def properties(self) -> dict[str, str]:
+        return self._properties
+
+    def note(self) -> str | None:
+        return self._note
+
+    def head(self) -> Head:
+        return self._head
+
+    def read_at(self, head: Head) -> Any:
+        assert head == self._head
+        return self._stored
+
+
+class _DeltaView(_View, DeltaTable):
+    @functools.cached_property
+    def _head(self) -> Head:
+        """From the log's files, because Delta Lake runs two Spark jobs to list its commits."""
+        if not is_connect(self._spark):  # where every access to a file is a job, and Py4J may be missing
+            from odradek.spark_jobs.tables._delta_log import UnreadLogError, latest_commits
+
+            with contextlib.suppress(UnreadLogError):
+                return delta_head(functools.partial(latest_commits, self._files))
+        return DeltaTable.head(self)
+
+    def read(self) -> Any:
+        return self._stored
+
+
+class _IcebergView(_View, IcebergTable):
+    @functools.cached_property
+    def _current(self) -> Any:
+        """Its schema may be newer than that of the current snapshot."""
+        return super().read()
+
+    def read(self) -> Any:
+        return self._current
