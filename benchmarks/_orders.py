@@ -6,8 +6,9 @@ Version N of a schema has N - 1 more optional fields.
 from __future__ import annotations
 
 import io
+import itertools
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,8 @@ from odradek.schemas.registry import AVRO, JSON, PROTOBUF, Schema
 
 KINDS = {"avro": AVRO, "protobuf": PROTOBUF, "json": JSON}
 VERSIONS = 10
+DISTINCT = 50_000
+"""More than an Arrow batch holds."""
 FIRST_MS, DAY_MS = 1_767_225_600_000, 86_400_000  # from 2026-01-01
 _SUFFIXES = {AVRO: "avsc", PROTOBUF: "proto", JSON: "json"}
 _STATES = ["NEW", "PAID", "SHIPPED", "CANCELLED"]
@@ -72,6 +75,41 @@ def write_registry(folder: Path) -> None:
     folder.mkdir()
     for each in (schema(name, version + 1) for name in KINDS for version in range(VERSIONS)):
         (folder / f"{each.id}.{_SUFFIXES[each.kind]}").write_text(each.text)
+
+
+def values(written: Sequence[Schema], times: range) -> Iterator[bytes]:
+    """An order for each of these times, in the schemas in turn.
+
+    Each has its own id and time, which come first in all formats. The other fields repeat after `DISTINCT` orders,
+    since serializing them would take longer than all measurements.
+    """
+    kind, writers, rests = written[0].kind, [serializer(each) for each in written], []
+    for n in range(min(DISTINCT, len(times))):
+        head = frame_head(written[n % len(written)].id) + b"\0" * (kind == PROTOBUF)
+        whole = writers[n % len(written)](order(n, n % len(written) + 1, FIRST_MS + 1) | {"id": 1})
+        start = head + _id_and_time(kind, 1, FIRST_MS + 1)
+        assert whole.startswith(start)
+        rests.append((head, whole[len(start) :]))
+    for (n, at), (head, rest) in zip(enumerate(times), itertools.cycle(rests)):
+        yield head + _id_and_time(kind, n, at) + rest
+
+
+def _id_and_time(kind: str, n: int, at_ms: int) -> bytes:
+    if kind == JSON:
+        return b'{"id":%d,"at":%d' % (n, at_ms)
+    if kind == AVRO:
+        return _varint(2 * n) + _varint(2 * at_ms)
+    at = b"\x08" + _varint(at_ms // 1000) + b"\x10" + _varint(at_ms % 1000 * 10**6)
+    return b"\x08" + _varint(n) + b"\x12" + _varint(len(at)) + at
+
+
+def _varint(number: int) -> bytes:
+    found = bytearray()
+    while number > 0x7F:
+        found.append(number & 0x7F | 0x80)
+        number >>= 7
+    found.append(number)
+    return bytes(found)
 
 
 def serializer(written: Schema) -> Callable[[dict[str, Any]], bytes]:
