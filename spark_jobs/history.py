@@ -80,17 +80,21 @@ def read_history(
     try:
         with _configured(spark, {SUBSTITUTION: "false"}):
             files = Files(spark, path.rstrip("/"))
-            table = open_view(format, files.uri, iceberg_table, spark)
-            if table is None or table.mode() != "append":
-                raise ValueError(f"{iceberg_table or path} is not a table of `odradek spark table` without --upsert")
-            return _joined(spark, table, Checkpoint(files, checkpoint_name(format)), read, values)
+            opened = open_view(format, files.uri, iceberg_table, spark, Checkpoint(files, checkpoint_name(format)))
+            name = iceberg_table or path
+            if opened is None:
+                raise ValueError(f"there is no {format} table at {name}; `odradek spark table` creates one")
+            if (mode := opened.table.mode()) == "upsert":
+                raise ValueError(f"{name} is an upsert table, which has no history of records; read it directly")
+            if mode != "append":
+                raise ValueError(f"{name} is not a table of `odradek spark table`")
+            return _joined(spark, opened.table, opened.reached, read, values)
     except click.ClickException as error:
         raise ValueError(error.message) from None
 
 
-def _joined(spark: Any, table: Table, checkpoint: Checkpoint, options: ReadOptions, values: Decoding) -> DataFrame:
-    # Only a table of an earlier release needs its checkpoint. A running job may move it at any moment.
-    head, note = locate(spark, table, options, checkpoint.reached() if table.note() is None else None)
+def _joined(spark: Any, table: Table, reached: Position | None, options: ReadOptions, values: Decoding) -> DataFrame:
+    head, note = locate(spark, table, options, reached)
     stored: DataFrame = table.read_at(head)
     typed = [each for each in stored.schema if not each.name.startswith(c.PREFIX)]
     if isinstance(values, RawValues) and any((each.name, each.dataType) != ("value", t.BinaryType()) for each in typed):

@@ -38,7 +38,7 @@ def latest_commits(files: Files, limit: int) -> list[dict[str, Any]]:
 def _newest(files: Files) -> int:
     """Without listing the log, which may be long. The result has no file if the pointer to the checkpoint is lost."""
     known, step = 0, 1
-    with contextlib.suppress(Py4JJavaError, ValueError, KeyError):  # a writer may be replacing it
+    with contextlib.suppress(Py4JJavaError, ValueError, KeyError, TypeError):  # a writer may be replacing it
         known = int(json.loads(files.read(_POINTER))["version"]) if files.exists(_POINTER) else 0
     while files.exists(_commit_file(known + step)):
         known, step = known + step, 2 * step

@@ -4,24 +4,37 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from typing import Any
+from typing import Any, NamedTuple
 
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import is_connect
+from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.tables._head import Head, delta_head
+from odradek.spark_jobs.tables._progress import NOWHERE, Note, is_ahead
 from odradek.spark_jobs.tables.formats import DeltaTable, IcebergTable, Table
 from odradek.spark_jobs.tables.jars import DELTA
 
 
-def open_view(kind: str, path: str, identifier: str | None, spark: Any) -> Table | None:
+class Opened(NamedTuple):
+    """``reached`` is the checkpoint's position, if the table is of an earlier release and needs it."""
+
+    table: Table
+    reached: Position | None
+
+
+def open_view(kind: str, path: str, identifier: str | None, spark: Any, checkpoint: Checkpoint) -> Opened | None:
     """None if the table does not exist. Raises click.ClickException if the session lacks the format."""
     view = _DeltaView(spark, path) if kind == DELTA else _IcebergView(spark, path, identifier)
     if not view.exists():
         return None
-    view.note()  # before the head, as `locate` needs it
+    reached = None
+    if view.note() is None:  # the note and the checkpoint before the head, or a running job may move them past it
+        reached = checkpoint.reached()
+        view.forget_properties()  # they name Iceberg's current snapshot
     view.head()
     view.read()
-    vars(view).pop("_properties", None)  # a running job describes a column there before it adds the column
-    return view
+    view.forget_properties()  # a running job describes a column there before it adds the column
+    return Opened(view, reached)
 
 
 class _View(Table):
@@ -46,6 +59,9 @@ class _View(Table):
     def properties(self) -> dict[str, str]:
         return self._properties
 
+    def forget_properties(self) -> None:
+        vars(self).pop("_properties", None)
+
     def note(self) -> str | None:
         return self._note
 
@@ -65,7 +81,9 @@ class _DeltaView(_View, DeltaTable):
             from odradek.spark_jobs.tables._delta_log import UnreadLogError, latest_commits
 
             with contextlib.suppress(UnreadLogError):
-                return delta_head(functools.partial(latest_commits, self._files))
+                head = delta_head(functools.partial(latest_commits, self._files))
+                if not is_ahead(Note.parse(self.note()).position, head.position or NOWHERE):
+                    return head  # otherwise a lost file may hide the later commits
         return DeltaTable.head(self)
 
     def read(self) -> Any:

@@ -120,3 +120,13 @@ def test_one_job_and_the_same_rows_after_rollbacks_and_maintenance(job, kind, cl
     job.run(*table.command)
     erase_history(job, kind, table.path)
     assert table.history()[2] == expected
+
+
+@pytest.mark.parametrize("kind", ["delta"], indirect=True, scope="module")
+def test_a_missing_table_and_an_upsert_table(job, kind, cluster, tmp_path):
+    table = Table(job, kind, cluster, tmp_path / "t", "--upsert")
+    send(cluster, table.topic, [Record(b"k", b"v")])
+    job.run(*table.command)
+    assert "is an upsert table" in table.history()
+    table.path = tmp_path / "missing"
+    assert "there is no delta table at" in table.history()

@@ -183,7 +183,7 @@ def test_history_joins_the_table_to_the_tail(job, kind, cluster, tmp_path):
     assert rows == [{"id": n, "buyer": {"name": "x", "age": None}, "paid": None} for n in (0, 1)] + new
     assert ("EqualTo(id,2)" if kind == "delta" else "id = 2") in plan
     assert "pass the registry or json_schema" in job.call(history, path, options, {"format": kind})
-    assert "is not a table" in job.call(history, tmp_path / "missing", options, arguments)
+    assert f"there is no {kind} table at" in job.call(history, tmp_path / "missing", options, arguments)
 
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     for each in admin.delete_records([TopicPartition(topic, 0, 3)]).values():

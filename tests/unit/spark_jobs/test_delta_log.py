@@ -2,12 +2,15 @@
 
 import functools
 import json
+from types import SimpleNamespace
 
 import pytest
 
 from odradek.spark_jobs.position import Position
+from odradek.spark_jobs.tables import _views, formats
 from odradek.spark_jobs.tables._delta_log import UnreadLogError, latest_commits
-from odradek.spark_jobs.tables._head import delta_head, marker
+from odradek.spark_jobs.tables._head import Head, delta_head, marker
+from odradek.spark_jobs.tables._progress import Note
 
 
 class Log(dict):
@@ -38,7 +41,7 @@ def restore(**parameters):
     return {"operation": "RESTORE", "operationParameters": parameters}
 
 
-@pytest.mark.parametrize("pointer", [None, "", "{}", '{"version": 0}', '{"version": 1}'])
+@pytest.mark.parametrize("pointer", [None, "", "{}", "null", '{"version": 0}', '{"version": 1}'])
 def test_the_newest_version_is_found_and_two_commits_are_read(pointer):
     for count in range(2, 70):
         log = Log(map(batch, range(count)), pointer=pointer)
@@ -68,3 +71,32 @@ def test_what_is_left_to_delta_lake(log):
     files.update(log)
     with pytest.raises(UnreadLogError):
         files.head()
+
+
+def opened(monkeypatch, log, note, reached=None):
+    """The view of a table with this log. Delta Lake itself would say that its version is 99."""
+    log.uri = "table"
+    monkeypatch.setattr(formats, "require_delta", lambda _: None)
+    monkeypatch.setattr(formats, "Files", lambda *_: log)
+    monkeypatch.setattr(formats.DeltaTable, "note", lambda _: note)
+    monkeypatch.setattr(formats.DeltaTable, "head", lambda _: Head(99))
+    monkeypatch.setattr(formats.DeltaTable, "read_at", lambda *_: None)
+    return _views.open_view("delta", log.uri, None, None, SimpleNamespace(reached=reached))
+
+
+def test_the_checkpoint_of_an_earlier_release_is_not_ahead_of_the_head(monkeypatch):
+    log, position = Log([{"operation": "WRITE"}]), Position({("t", 0): 2})
+
+    def after_another_batch():
+        log.update(Log([{"operation": "WRITE"}], 1))
+        return position
+
+    table, reached = opened(monkeypatch, log, None, after_another_batch)
+    assert (table.head().version, reached) == (1, position)
+
+
+def test_commits_behind_a_lost_file_are_left_to_delta_lake(monkeypatch):
+    log, note = Log(map(batch, range(20))), Note(Position({("t", 0): 19})).text()
+    assert opened(monkeypatch, log, note).table.head().version == 19
+    del log[f"_delta_log/{3:020d}.json"]
+    assert opened(monkeypatch, log, note).table.head().version == 99
