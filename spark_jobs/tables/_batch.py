@@ -73,7 +73,7 @@ def decode_batch(
         group, good = groups[found["group"]], found["records"] - found["failed"]
         try:
             if good and group.schema is not None:
-                schema = _fitted(layout, schema, group)
+                schema = layout.fitted(schema, group.records.schema[DECODED].dataType)
         except c.SchemaConflictError as error:
             reason = f.coalesce(ERROR, f.lit(f"{group.schema} does not fit the table: {error}"))
             groups[found["group"]] = Group(group.records.withColumn(ERROR, reason), None)
@@ -134,14 +134,6 @@ def _summaries(groups: list[Group]) -> list[Any]:
         )
     )
     return list(summary.collect())
-
-
-def _fitted(layout: Layout, schema: Any, group: Group) -> Any:
-    """The table's schema with the group's new fields. Raises SchemaConflictError."""
-    columns = c.value_columns(group.records.schema[DECODED].dataType)
-    for name in columns.names:
-        layout.check_name(name)
-    return c.merged(schema, columns)
 
 
 def _union(frames: list[Any]) -> Any:

@@ -20,7 +20,7 @@ from pyspark.sql import types as t
 
 from odradek.schemas.registry import PROTOBUF, Schema
 from odradek.spark_jobs.schemas._shapes import ARRAY, MAP, RECORD, SCALAR, TIMESTAMP
-from odradek.spark_jobs.tables.columns import _SCHEMA_COLUMNS, RESERVED, SchemaConflictError
+from odradek.spark_jobs.tables.columns import _SCHEMA_COLUMNS, RESERVED, SchemaConflictError, merged, value_columns
 from odradek.spark_jobs.tables.columns import RECORD as _RECORD_COLUMNS
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.sql import quoted
@@ -129,6 +129,13 @@ class Layout:
             )
         if digest and str(number) not in self._pinned:
             self._new_pins[str(number)] = digest
+
+    def fitted(self, schema: Any, decoded: Any) -> Any:
+        """The table's schema with the new fields of values of a type. Raises SchemaConflictError."""
+        columns = value_columns(decoded)
+        for name in columns.names:
+            self.check_name(name)
+        return merged(schema, columns)
 
     def changed_properties(self) -> dict[str, str]:
         """The table's properties that need new values."""

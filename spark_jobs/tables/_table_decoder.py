@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol, cast
+from typing import Any, Protocol, TypeVar, cast
 
 import pyarrow as pa
 
@@ -18,6 +18,9 @@ from odradek.spark_jobs.tables._column_stores import for_arrays
 from odradek.spark_jobs.tables._layout import Column, Layout
 from odradek.spark_jobs.tables._placement import place
 from odradek.spark_jobs.tables._stores import Store
+
+S = TypeVar("S")
+P = TypeVar("P")
 
 
 class _Shaped(Protocol):
@@ -34,6 +37,31 @@ def grown(layout: Layout, work: Decode) -> Column:
         return place(layout.root, _source(work).shape(), layout.holds_json)[0].unused()
     except RecursionError:
         raise UnsupportedSchemaError(f"schema {work.reader.id} is nested too deeply") from None
+
+
+def placed(
+    layout: Layout,
+    schemas: Iterable[S],
+    plan: Callable[[S], tuple[P, Column]],
+    first: Callable[[S, Column], tuple[Any, ...] | None],
+) -> Iterator[tuple[S, P, bool]]:
+    """Let schemas change the layout in the order of their first decodable records, whose positions `first` gives.
+
+    `plan` returns a result and the layout's current columns with those that a schema needs. Yields each schema, its
+    last result, and whether the layout has its columns.
+    """
+    changing = []
+    for each in schemas:
+        result, columns = plan(each)
+        if columns == layout.root:
+            yield each, result, True
+        elif (position := first(each, columns)) is None:
+            yield each, result, False
+        else:
+            changing.append((position, each))
+    for _, each in sorted(changing, key=lambda pair: pair[0]):
+        result, layout.root = plan(each)
+        yield each, result, True
 
 
 @dataclass

@@ -30,7 +30,7 @@ from odradek.spark_jobs.schemas.framing import _frames
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._layout import Column, Layout, layout_of
 from odradek.spark_jobs.tables._partitioning import refusal
-from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown
+from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown, placed
 from odradek.spark_jobs.tables.decoding import _FILE_SCHEMA_ID, JsonValues, RawValues, RegistryValues, _type_name
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tasks import read_range
@@ -57,15 +57,14 @@ def read_tail(spark: Any, options: ReadOptions, work: list[Any], values: Decodin
     shares = [work[number::count] for number in range(count)]
     run = _Run(spark, table, _Job(options, shares, values, layout.root, layout.has_schema_columns, schema))
     try:
-        plans = {number: _plan(values, number, layout) for number in sorted({each.number for each in run.groups})}
+        numbers = sorted({each.number for each in run.groups})
+        plans: _Plans = {number: _plan(values, number, layout) for number in numbers}
         run = run.corrected(plans, schema)
-        changing = {number for number, plan in plans.items() if plan and plan.columns != layout.root}
-        for number in filter(changing.__contains__, _in_order(run.decoded)):
-            plans[number] = plan = _plan(values, number, layout)
-            layout.root = plan.columns if plan else layout.root
+        plans = _placed(values, layout, plans, run.decoded)
     except (RegistryError, MissingPackageError) as error:
         raise click.ClickException(str(error)) from None
-    run = run.corrected(*_fitted(layout, schema, plans, run.decoded))
+    plans, widest = _fitted(layout, schema, plans, run.decoded)
+    run = run.corrected(plans, widest)
     run = run.corrected(*_fitted(layout, schema, plans, run.accepted))  # only an accepted record adds columns
     rejected = sum(each.values for each in run.reports) - sum(each.size for each in run.accepted)
     return Tail(run.job.schema, table.with_periods(run.rows.selectExpr("row.*")), rejected)
@@ -119,16 +118,24 @@ def _plan(values: Decoding, number: int, layout: Layout) -> _Plan | None:
     return _Plan(columns, kind)
 
 
+def _placed(values: Decoding, layout: Layout, alone: _Plans, decoded: Sequence[_Records]) -> _Plans:
+    """The plans of schemas that arrive together, from those that each would have alone."""
+    root, firsts = layout.root, {each.number: each.first for each in sorted(decoded, reverse=True)}
+
+    def plan(number: int) -> tuple[_Plan | None, Column]:
+        found = alone[number] if layout.root is root else _plan(values, number, layout)
+        return found, found.columns if found else layout.root
+
+    return {number: found for number, found, _ in placed(layout, alone, plan, lambda number, _: firsts.get(number))}
+
+
 def _fitted(layout: Layout, schema: Any, plans: _Plans, records: Sequence[_Records]) -> tuple[_Plans, Any]:
     """The plans without those that the table cannot store, and its schema with the new fields of these records."""
     plans = dict(plans)
     for number in _in_order(records):
         if (plan := plans[number]) is not None:
             try:
-                columns = c.value_columns(spark_type(plan.kind))
-                for name in columns.names:
-                    layout.check_name(name)
-                schema = c.merged(schema, columns)
+                schema = layout.fitted(schema, spark_type(plan.kind))
             except c.SchemaConflictError:
                 plans[number] = None
     return plans, schema

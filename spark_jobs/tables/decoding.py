@@ -24,7 +24,7 @@ from odradek.schemas.registry import JSON, PROTOBUF, FolderRegistry, Registry, S
 from odradek.spark_jobs.schemas.apply import ERROR, NULL, Decode, make_decoder, spark_type
 from odradek.spark_jobs.schemas.decoders import MissingPackageError, UnsupportedSchemaError
 from odradek.spark_jobs.tables._layout import Column, Layout
-from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown
+from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown, placed
 from odradek.spark_jobs.tables.columns import _SCHEMA_COLUMNS, SchemaConflictError, value_columns
 
 DECODED = "_decoded"
@@ -174,18 +174,8 @@ def _decoded(schemas: list[_Written], layout: Layout | None) -> Iterator[Group]:
             kind = make_decoder(work.registry.place, work.reader, work.message).arrow_type
             yield Group(_decode(records, work, kind), name)
         return
-    changing = []
-    for each in schemas:
-        group, columns = _for_table(each, layout)
-        if columns == layout.root:
-            yield group
-        elif (first := _first_decodable(each, columns)) is None:
-            yield group._replace(schema=None)
-        else:
-            changing.append((first, each))
-    for _, each in sorted(changing, key=lambda pair: pair[0]):
-        group, layout.root = _for_table(each, layout)
-        yield group
+    for _, group, is_placed in placed(layout, schemas, lambda each: _for_table(each, layout), _first_decodable):
+        yield group if is_placed else group._replace(schema=None)
 
 
 def _for_table(written: _Written, layout: Layout) -> tuple[Group, Column]:

@@ -82,6 +82,7 @@ def test_new_conflicting_and_refused_schemas(job, kind, cluster, tmp_path):
         wins(code=8, ID=2.0),
     ]
     bad = [loses(code="x"), refused(country="x" * 300, unseen=1), reserved(_kafka_schema_id=1), b"", b"\0\0\0\0\x63"]
+    bad.append(schemas.register(8, _kafka_schema_name="string")(_kafka_schema_name="fits the job's own column"))
     truncated = never(never=1, code=True)[:-1]
     send(cluster, table.topic, [Record(None, each) for each in (truncated, *good, *bad, old[:-1])])
     send(cluster, table.topic, [Record(b"other", old, 1)])
