@@ -14,7 +14,7 @@ import click
 
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.isolation import committed_by_default
-from odradek.spark_jobs._driver.session import Files, is_connect, say
+from odradek.spark_jobs._driver.session import Files, _set_log_level, is_connect, say
 from odradek.spark_jobs.cluster import ClusterMetadata, DataLossError, SubscriptionError
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
@@ -59,7 +59,7 @@ class _Counting:
             if is_connect(frame.sparkSession):
                 Files(frame.sparkSession, self._location).write(_ERROR, error.message)
             else:  # Spark would log a hundred lines of stack traces before the message
-                self.log_level = _set_log_level(frame.sparkSession, "OFF")
+                self.log_level = _set_log_level(frame.sparkSession, _STREAMING_LOGGER, "OFF")
             raise
         self.totals.update({"batches": 1, **counts})
         say_counts(batch_id, counts)
@@ -70,14 +70,6 @@ class _Counting:
 def say_counts(batch_id: int, counts: Mapping[str, int]) -> None:
     """Report a batch that was written."""
     say(f"batch {batch_id}: " + ", ".join(f"{count} {name.replace('_', ' ')}" for name, count in counts.items()))
-
-
-def _set_log_level(spark: Any, level: str) -> str:
-    """Set the level of the JVM's streaming loggers, and return the previous one."""
-    log4j = spark._jvm.org.apache.logging.log4j
-    before = str(log4j.LogManager.getLogger(_STREAMING_LOGGER).getLevel().name())
-    log4j.core.config.Configurator.setLevel(_STREAMING_LOGGER, level)
-    return before
 
 
 def run_batches(
@@ -125,7 +117,7 @@ def _run_query(
         raise
     finally:
         if counting.log_level is not None:
-            _set_log_level(spark, counting.log_level)
+            _set_log_level(spark, _STREAMING_LOGGER, counting.log_level)
     if is_connect(spark) and checkpoint.files.exists(report):
         return Counter(json.loads(checkpoint.files.read(report)))
     return counting.totals

@@ -29,6 +29,11 @@ _COMMAND_CONFIG = "odradek.command-config"
 SHORT_LIVED = {"spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "spark.ui.enabled": "false"}
 # PySpark would tell the JVM the Python line of every operation on a column, in several calls each.
 _NO_CALL_SITES = {"spark.python.sql.dataFrameDebugging.enabled": "false"}
+# They warn when a format of an installed wheel is registered again, and when a MERGE releases its source.
+_NEEDLESS_WARNINGS = (
+    "org.apache.spark.sql.execution.datasources.DataSourceManager",
+    "org.apache.spark.rdd.MapPartitionsRDD",
+)
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -189,11 +194,11 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
     from odradek.spark_jobs.source import register
 
     remote = remote_url(master)
-    builder = SparkSession.builder.appName(f"odradek {name}")
+    builder, is_own = SparkSession.builder.appName(f"odradek {name}"), False
     if remote is not None:
         builder = builder.remote(remote).config(map={**pairs(confs, "--conf")})
     elif SparkSession.getActiveSession() is None:
-        said = pairs(confs, "--conf")
+        said, is_own = pairs(confs, "--conf"), "PYSPARK_GATEWAY_PORT" not in os.environ
         launched = launch_settings(master, short)
         if PYTHON in launched and PYTHON not in said:
             if "SPARK_HOME" not in os.environ:  # of another Spark the zips may be of another version
@@ -210,8 +215,23 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
     except Exception as error:
         raise click.ClickException(f"cannot start Spark: {error}") from None
     spark.conf.set("spark.sql.session.timeZone", "UTC")
+    if is_own and not is_connect(spark):
+        for logger in _NEEDLESS_WARNINGS:
+            if _log_level(spark, logger) in ("INFO", "WARN"):  # by default it is INFO, and the console filters that
+                _set_log_level(spark, logger, "ERROR")
     register(spark)
     return spark
+
+
+def _log_level(spark: Any, logger: str) -> str:
+    return str(getattr(spark._jvm, "org.apache.logging.log4j.LogManager").getLogger(logger).getLevel().name())
+
+
+def _set_log_level(spark: Any, logger: str, level: str) -> str:
+    """Set the level of a logger of the JVM and those below it, and return the previous one."""
+    before = _log_level(spark, logger)
+    getattr(spark._jvm, "org.apache.logging.log4j.core.config.Configurator").setLevel(logger, level)
+    return before
 
 
 def remote_url(master: str | None) -> str | None:

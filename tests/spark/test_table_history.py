@@ -2,6 +2,7 @@
 
 import json
 import logging
+import re
 
 import pytest
 
@@ -128,6 +129,7 @@ def test_a_missing_table_and_an_upsert_table(job, kind, cluster, tmp_path):
     table = Table(job, kind, cluster, tmp_path / "t", "--upsert")
     send(cluster, table.topic, [Record(b"k", b"v")])
     job.run(*table.command)
+    assert not re.findall(r"WARN (?:DataSourceManager|.*locally checkpointed).*", job.log())
     assert "is an upsert table" in table.history()
     table.path = tmp_path / "missing"
     assert "there is no delta table at" in table.history()
