@@ -174,6 +174,28 @@ def test_archives_on_s3(cluster, tmp_path):
         assert files.get_file_info(FileSelector(f"{state}/manifests", allow_not_found=True)) == []
 
 
+def test_history_under_spark_connect(cluster, tmp_path, monkeypatch):
+    monkeypatch.setenv("ODRADEK_JAR_DIR", jar_environment()["ODRADEK_JAR_DIR"])
+    jars = format_jars("delta", Installation.find().version_of("spark-core"))
+    settings = {**SMALL, **DELTA_SETTINGS, "spark.driver.extraClassPath": ":".join(str(local_jar(j)) for j in jars)}
+    topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
+    first, second = schemas.register(1, id="int"), schemas.register(2, id="long", paid="boolean")
+    with running_connect(tmp_path, settings) as url, driver(tmp_path, jar_environment(), ["--master", url]) as job:
+        send(cluster, topic, [Record(None, first(id=1))])
+        job.run(*table_command(cluster, "delta", path, topic, "--registry", schemas.path, "--no-compact"))
+        send(cluster, topic, [Record(None, b"rejected"), Record(None, second(id=2, paid=True))])
+        options = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic}
+        assert job.call(history_rows, path, options, schemas.path) == [[1, None], [2, True]]
+
+
+def history_rows(spark, path, options, registry):
+    from odradek.spark_jobs.history import read_history
+
+    return (
+        read_history(spark, path, options, format="delta", registry=registry).select("id", "paid").sort("id").collect()
+    )
+
+
 def test_delta_and_s3_under_spark_connect(cluster, tmp_path, monkeypatch):
     spark = Installation.find()
     monkeypatch.setenv("ODRADEK_JAR_DIR", jar_environment()["ODRADEK_JAR_DIR"])
