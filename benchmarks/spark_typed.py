@@ -139,11 +139,8 @@ class Topic:
 
     def store(self) -> None:
         """Run the table job."""
-        source, values = (
-            {**self.source, "maxOffsetsPerTrigger": "1000000"},
-            RegistryValues(open_registry(self.registry)),
-        )
-        table.run(self.spark, str(self.folder / self.name), source, values, partition_by=["day(at)"])
+        values = RegistryValues(open_registry(self.registry))
+        table.run(self.spark, str(self.folder / self.name), self.source, values, partition_by=["day(at)"])
 
     def ours(self) -> Any:
         records = self.spark.read.format("odradek").options(**self.source).load()

@@ -8,6 +8,7 @@ seconds is the JVM's, compiling and collecting what will not run again.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,8 @@ TASK_BYTES = 64 * 1024 * 1024
 MAX_PARTITIONS = 10_000
 # Input up to which a job is over before an optimizing compiler has paid for itself.
 SHORT_BYTES = 512 * 1024 * 1024
+# A batch of a table is cached and sorted, and a local master has Spark's default heap for all of it.
+_LOCAL_BATCH_OFFSETS = 250_000
 
 
 def shuffle_partitions(total_bytes: int, cores: int) -> int:
@@ -36,6 +39,13 @@ def fit_shuffle(spark: Any, total_bytes: int) -> None:
         return  # the server's cores are unknown here, and its configuration applies
     if not spark.sparkContext.getConf().contains(SETTING):
         spark.conf.set(SETTING, str(shuffle_partitions(total_bytes, spark.sparkContext.defaultParallelism)))
+
+
+def _fit_batches(spark: Any, options: ReadOptions) -> ReadOptions:
+    """The options with a limit for a batch on a local master, unless the user has set one."""
+    if options.max_offsets_per_trigger or is_connect(spark) or not spark.sparkContext.master.startswith("local"):
+        return options
+    return replace(options, max_offsets_per_trigger=max(_LOCAL_BATCH_OFFSETS, options.min_offsets_per_trigger or 0))
 
 
 def topic_bytes(source_options: Mapping[str, str], on_disk: Mapping[Partition, int]) -> int:

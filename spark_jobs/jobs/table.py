@@ -21,7 +21,7 @@ from odradek.spark_jobs.connection import BOOTSTRAP, connection_options
 from odradek.spark_jobs.jobs import DEV_REGISTRY
 from odradek.spark_jobs.jobs._key_options import KeyOptions, key_options
 from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
-from odradek.spark_jobs.jobs.sizing import open_for_topics
+from odradek.spark_jobs.jobs.sizing import _fit_batches, open_for_topics
 from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
 from odradek.spark_jobs.options import ALL_COLUMNS, ReadOptions
 from odradek.spark_jobs.tables._collisions import reported_collisions
@@ -93,7 +93,7 @@ def run(
     if dead_letter_topic is not None:
         ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
     write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact, bool(retention))
-    options = ReadOptions.parse(with_defaults(source_options), streaming=True)
+    options = _fit_batches(spark, ReadOptions.parse(with_defaults(source_options), streaming=True))
     write.keyed = keyed if keyed is not None and keyed.options else None
     with own_session(spark) as session:
         position = write.resume(session, options, resume_from)

@@ -14,11 +14,28 @@ from odradek.spark_jobs.jobs import JOBS
 from odradek.spark_jobs.jobs.sizing import (
     SETTING,
     TASK_BYTES,
+    _fit_batches,
     fit_shuffle,
     local_bytes,
     shuffle_partitions,
     topic_bytes,
 )
+from odradek.spark_jobs.options import ReadOptions
+
+
+@pytest.mark.parametrize(
+    ("master", "given", "expected"),
+    [
+        ("local[2]", {}, 250_000),
+        ("local", {"maxoffsetspertrigger": "900000"}, 900_000),
+        ("local", {"minOffsetsPerTrigger": "300000"}, 300_000),
+        ("spark://127.0.0.1:7077", {}, None),
+    ],
+)
+def test_a_local_master_takes_a_backlog_in_steps(master, given, expected):
+    options = ReadOptions.parse({"kafka.bootstrap.servers": "127.0.0.1:1", "subscribe": "t", **given}, streaming=True)
+    spark = SimpleNamespace(sparkContext=SimpleNamespace(master=master))
+    assert _fit_batches(spark, options).max_offsets_per_trigger == expected
 
 
 @pytest.mark.parametrize(
