@@ -1,6 +1,6 @@
 """Odradek beside Apache Kafka on a matrix of realistic workloads. docs/performance/README.md describes the method.
 
-    python -m benchmarks.matrix                          the fixed cells, about 17 minutes
+    python -m benchmarks.matrix                          the fixed cells, about 10 minutes
     python -m benchmarks.matrix --seed 7 --cells 10      other cells, about eight minutes
     python -m benchmarks.matrix --tree ../previous       another source tree as a further target
     python -m benchmarks.matrix --targets odradek --only produce-lz4-10x3-c20 --rounds 1 --seconds 20
