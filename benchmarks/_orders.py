@@ -15,6 +15,8 @@ from typing import Any
 import fastavro
 from google.protobuf import message_factory
 
+from odradek.log.records.varint import encode_varlong
+from odradek.network.protocol.primitives import encode_unsigned_varint
 from odradek.schemas.framing import frame_head
 from odradek.schemas.protobuf import compile_schema
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF, Schema
@@ -98,18 +100,9 @@ def _id_and_time(kind: str, n: int, at_ms: int) -> bytes:
     if kind == JSON:
         return b'{"id":%d,"at":%d' % (n, at_ms)
     if kind == AVRO:
-        return _varint(2 * n) + _varint(2 * at_ms)
-    at = b"\x08" + _varint(at_ms // 1000) + b"\x10" + _varint(at_ms % 1000 * 10**6)
-    return b"\x08" + _varint(n) + b"\x12" + _varint(len(at)) + at
-
-
-def _varint(number: int) -> bytes:
-    found = bytearray()
-    while number > 0x7F:
-        found.append(number & 0x7F | 0x80)
-        number >>= 7
-    found.append(number)
-    return bytes(found)
+        return encode_varlong(n) + encode_varlong(at_ms)
+    at = b"\x08" + encode_unsigned_varint(at_ms // 1000) + b"\x10" + encode_unsigned_varint(at_ms % 1000 * 10**6)
+    return b"\x08" + encode_unsigned_varint(n) + b"\x12" + encode_unsigned_varint(len(at)) + at
 
 
 def serializer(written: Schema) -> Callable[[dict[str, Any]], bytes]:
