@@ -4,7 +4,7 @@ import pytest
 
 from odradek.cli.sender import Sender
 from odradek.client._offsets import LATEST, find_offsets
-from odradek.client._producer import ProduceError
+from odradek.client._producer import ProduceError, Producer
 from odradek.client._topics import partition_count
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import end_offsets
@@ -20,13 +20,14 @@ from tests.support.lost_responses import forget_batch, lose_responses
 
 @pytest.fixture
 def pauses_are_few(monkeypatch):
-    """Turns an endless retry into a failure."""
-    left = iter(range(20))
+    """Turns an endless retry of a batch into a failure. The wait for a new cluster's producer ids does not count."""
+    back_off, left = Producer._back_off, iter(range(20))
 
-    def pause(*_):
+    def counted(producer):
         assert next(left, None) is not None, "the producer retries without end"
+        back_off(producer)
 
-    monkeypatch.setattr("odradek.client._producer.pause", pause)
+    monkeypatch.setattr(Producer, "_back_off", counted)
 
 
 def hide(monkeypatch, name, code, is_hidden=lambda number: True, *, has_brokers=True):
