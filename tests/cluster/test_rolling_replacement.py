@@ -8,6 +8,7 @@ delegation tokens are made on one kind of broker and taken away on the other; an
 from __future__ import annotations
 
 import re
+import ssl
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,6 +16,7 @@ from typing import Any
 
 import pytest
 from confluent_kafka import Consumer
+from kafka.errors import KafkaConnectionError
 
 from odradek.dev.polling import wait_until
 from odradek.network.sasl.scram_credential import MECHANISMS, credential_of, salted_password
@@ -145,18 +147,32 @@ def librdkafka(guarded: Guarded, user: str) -> dict[str, Any]:
     }
 
 
-def kafka_python(guarded: Guarded, user: str, directory: Path) -> dict[str, Any]:
+class KafkaPythonContext(ssl.SSLContext):
+    """A broker that stops resets the connections in its backlog, and `wrap_socket` then raises ConnectionResetError.
+    kafka-python 3.0.13 refreshes its metadata no more after an error that is not its own, and stays with old leaders.
+    """
+
+    def wrap_socket(self, *arguments, **options):
+        try:
+            return super().wrap_socket(*arguments, **options)
+        except ConnectionError as error:
+            raise KafkaConnectionError(error) from error
+
+
+def kafka_python(guarded: Guarded, user: str) -> dict[str, Any]:
+    context = KafkaPythonContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(cadata=guarded.authority.pem)
     return {
         "security_protocol": "SASL_SSL",
         "sasl_mechanism": SCRAM,
         "sasl_plain_username": user,
         "sasl_plain_password": USERS[user],
-        "ssl_cafile": str(guarded.authority.pem_file(directory / "clients.pem")),
+        "ssl_context": context,
     }
 
 
 @pytest.mark.timeout(600)
-def test_a_secured_kafka_is_replaced_broker_by_broker_and_back(guarded: Guarded, tmp_path: Path) -> None:
+def test_a_secured_kafka_is_replaced_broker_by_broker_and_back(guarded: Guarded) -> None:
     cluster = guarded.cluster
     lives = Lives()
     for topic in ("once", "plain"):
@@ -172,7 +188,7 @@ def test_a_secured_kafka_is_replaced_broker_by_broker_and_back(guarded: Guarded,
     bootstrap = ",".join(guarded.address(number=number) for number in range(3))
     loads = [
         IdempotentLoad(bootstrap, "once", PARTITIONS, security=librdkafka(guarded, "alice")),
-        PlainLoad(bootstrap, "plain", PARTITIONS, security=kafka_python(guarded, "bob", tmp_path)),
+        PlainLoad(bootstrap, "plain", PARTITIONS, security=kafka_python(guarded, "bob")),
     ]
     reader = Reader(bootstrap, "once", PARTITIONS, security=librdkafka(guarded, "carol"))
     group = Group(bootstrap, "once", librdkafka(guarded, "carol"))
