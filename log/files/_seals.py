@@ -29,7 +29,7 @@ class Seal(NamedTuple):
     end_offset: int
     """The next segment's base offset."""
     aborts: int
-    """The CRC-32 of the transaction index."""
+    """The CRC-32 of the transaction index; `UNKNOWN` if it may lack aborts whose markers are damaged."""
     max_timestamp: int
     """Retention goes by it."""
     headers: int = UNKNOWN

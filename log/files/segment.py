@@ -32,7 +32,7 @@ from odradek.log.files.offset_index import OffsetIndex, OffsetPosition
 from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.time_index import TimeIndex, TimestampOffset
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
-from odradek.log.records.batch import MAGIC_OFFSET
+from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET
 from odradek.timer._disk import watched
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
@@ -196,6 +196,16 @@ class LogSegment:
                     self._rolling_timestamp = _max_timestamp_of(data)
                     break
         return self.first_batch_timestamp
+
+    def _last_batch_timestamp(self) -> int:
+        """From its header; -1 if there is none. Raises `CorruptRecordError` and `CorruptIndexError`."""
+        if not self.size:
+            return -1
+        last = max(self.records.walk(min(self.offset_index.last_entry().position, self.size)), default=None)
+        if last is None:
+            return -1
+        file = self.records.open()
+        return _max_timestamp_of(memoryview(watched(os.pread, file.fd, HEADER_SIZE, last.position)))
 
     def _written_since_ms(self, now_ms: int) -> int | None:
         """About when the first batch was written; None if there is none. Only a first call reads the disk.

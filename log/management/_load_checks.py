@@ -56,7 +56,7 @@ class LoadChecks:
         unseal(self._directory, [offset_of(name) for name in names if is_seal(name) and offset_of(name) not in closed])
         for base in lost:
             if base not in self._seals:
-                self._seals[base] = Seal(UNKNOWN, closed[base], 0, -1)
+                self._seals[base] = Seal(UNKNOWN, closed[base], UNKNOWN, -1)
                 write_seal(self._directory, base, self._seals[base])
             sync_seals(self._directory, [base])  # once the file is there, nothing else shows the loss
             Path(offset_file(self._directory, base, LOG_SUFFIX)).touch()
@@ -117,7 +117,10 @@ class LoadChecks:
         try:
             segment.check_indexes(end_offset)
             segment.txn_index.check()
-        except (CorruptIndexError, InconsistentMetadataError):
+            is_vouched = base in self._seals and self._seals[base].max_timestamp == segment.max_timestamp.timestamp
+            if not is_vouched and segment._last_batch_timestamp() > segment.max_timestamp.timestamp:
+                return False  # retention would delete it early, and the followers' copies with it
+        except (CorruptIndexError, CorruptRecordError, InconsistentMetadataError):
             return False
         return self._has_sealed_aborts(segment) and all(each.segment != base for each in self._recorded)
 
@@ -144,6 +147,9 @@ class LoadChecks:
         last_offset = _end_of(check) - 1
         if last_offset - segment.base_offset > MAX_RELATIVE_OFFSET and not check.damage:
             raise SegmentOffsetOverflowError(segment.base_offset, last_offset)
+        if check.damage and check.has_wrong_aborts and check.expected.seal is None:
+            # Or the scrub would seal the rebuilt index as complete.
+            write_seal(self._directory, segment.base_offset, check.seal._replace(aborts=UNKNOWN, headers=UNKNOWN))
         apply_check(segment, check, self._env)
         self._found[segment.base_offset] = check.damage
 

@@ -98,7 +98,7 @@ def record_loss(log: PartitionLog, offset: int) -> None:
     with log.io("recording damage"), log.lock, log.files_lock:
         if not gap or segments.floor(gap.start) is not before or segments.get(gap.stop) is None:
             return
-        write_seal(log.directory, gap.start, Seal(UNKNOWN, gap.stop, 0, -1))
+        write_seal(log.directory, gap.start, Seal(UNKNOWN, gap.stop, UNKNOWN, -1))
         if gap.start != check.base_offset:
             lost = log.local.new_segment(gap.start)
             lost.become_inactive()

@@ -139,10 +139,12 @@ def close_logs(logs: Sequence[PartitionLog], threads: int) -> bool:
 
 def _close_log(log: PartitionLog) -> bool:
     try:
+        unflushed = log.local.segments.from_floor(log.recovery_point)
         log.flush(force_active=True)
         log.take_producer_snapshot()
         log.close()
-        seal_segment(log, log.active_segment, is_last=True)
+        for segment in unflushed:
+            seal_segment(log, segment, is_last=True)
     except (LogError, OSError):
         logger.exception("%s: could not be closed cleanly", log.topic_partition)
         return False

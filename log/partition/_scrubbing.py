@@ -14,7 +14,6 @@ from typing import NamedTuple
 from odradek.log.files._batch_scan import Broken, Intact
 from odradek.log.files._seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
 from odradek.log.files.checkpoint import fsync_directory
-from odradek.log.files.names import TXN_INDEX_SUFFIX
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.partition._damage import change_damage
@@ -154,7 +153,7 @@ def _mend_files(log: PartitionLog, segment: LogSegment, check: SegmentCheck) -> 
     expected = check.expected
     seal = expected.seal
     if check.damage and seal is None:  # or a restart would take a shortened file for whole
-        aborts = UNKNOWN if TXN_INDEX_SUFFIX in check.faults else check.seal.aborts
+        aborts = UNKNOWN if check.has_wrong_aborts else check.seal.aborts
         seal = Seal(segment.size, expected.offsets.stop, aborts, segment.max_timestamp.timestamp)
     elif not check.damage and not segment.records.dirty:
         seal = check.seal

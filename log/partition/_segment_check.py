@@ -23,6 +23,7 @@ from odradek.timer._disk import watched
 
 ReadAt = Callable[[int, int, int], bytes]
 """As `os.pread`."""
+_INDEX_READ_BYTES = 12_288  # whole entries of both indexes: one may be written between two reads
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +70,11 @@ class SegmentCheck:
         """Of the files as they are once `rebuilt` is stored."""
         self._directory = directory
         self._read_at = read_at or os.pread
+
+    @property
+    def has_wrong_aborts(self) -> bool:
+        """Whether the transaction index is not what was written. A rebuilt one lacks the markers in the damage."""
+        return TXN_INDEX_SUFFIX in self.faults or self.expected.has_changed_aborts
 
     def run(self) -> SegmentCheck:
         for _ in self.steps():
@@ -124,10 +130,9 @@ class SegmentCheck:
         self.seal = Seal(size, expected.offsets.stop, aborts_sum, times.largest, scan.headers)
 
     def _content(self, suffix: str) -> bytes | None:
+        read = _used_part if self.expected.is_growing and suffix != TXN_INDEX_SUFFIX else Path.read_bytes
         try:
-            return with_spare(
-                lambda: watched(Path.read_bytes, Path(offset_file(self._directory, self.base_offset, suffix)))
-            )
+            return with_spare(lambda: watched(read, Path(offset_file(self._directory, self.base_offset, suffix))))
         except (FileNotFoundError, IsADirectoryError):
             return None
 
@@ -176,3 +181,14 @@ class SegmentCheck:
             reason = "an offset or leader epoch has changed since the segment was closed"
         self._note_damage(offsets, reason)
         self.intact, self.broken, self.has_wrong_epochs = [], [range(MAX_FILE_SIZE)], False
+
+
+def _used_part(index: Path) -> bytes:
+    """Without most of the preallocated zeros, which would take 20 MB of the page cache for each partition."""
+    parts = []
+    with index.open("rb", buffering=0) as file:
+        while part := file.read(_INDEX_READ_BYTES):
+            parts.append(part)
+            if not any(part):
+                break
+    return b"".join(parts)

@@ -49,11 +49,13 @@ def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | Non
         return _max_timestamp(log)
     if timestamp < 0:
         raise ValueError(f"invalid timestamp {timestamp} for an offset lookup")
-    start = log.log_start_offset
+    start, damaged = log.log_start_offset, {each.segment for each in damage_of(log)}
     for segment in _segments_from(log, start):
-        if segment.max_timestamp.timestamp < timestamp:
+        largest = segment.max_timestamp.timestamp
+        is_damaged = segment.base_offset in damaged
+        if largest < timestamp and not (is_damaged and largest < 0):  # of a lost segment, no time may be known
             continue
-        if any(each.segment == segment.base_offset for each in damage_of(log)):
+        if is_damaged:
             raise CorruptRecordError(f"{log.topic_partition}: the timestamp may lie in damaged records")
         try:
             # Its only records of that time may lie below the log start offset.
@@ -92,14 +94,17 @@ def _max_timestamp(log: PartitionLog) -> TimestampAndOffset | None:
 def find_by_timestamp(segment: LogSegment, timestamp: int, starting_offset: int) -> TimestampAndOffset | None:
     """The first record of `segment` with a timestamp >= `timestamp` and an offset >= `starting_offset`."""
     found = segment.time_index.lookup(timestamp)
-    position = segment.offset_index.lookup(max(found.offset, starting_offset)).position
-    for _, data in segment.records.batches(position, read_bytes=65536):
+    position, size = segment.offset_index.lookup(max(found.offset, starting_offset)).position, segment.size
+    for _, data in segment.records.batches(position, size, read_bytes=65536):
+        position += len(data)
         batch = parse_batch(data)
         batch.ensure_valid()
         if batch.max_timestamp >= timestamp:
             record = _first_record(batch, timestamp, starting_offset)
             if record is not None:
                 return record
+    if position != size:
+        raise CorruptRecordError(f"{segment.path} is damaged at position {position}")
     return None
 
 

@@ -142,8 +142,10 @@ class PartitionLog(LogOffsets, LogDurability):
             with self.io("flushing a sealed segment"):
                 if snapshot is not None:
                     producers.sync_snapshot(snapshot)
+                recovered = self.local.segments.between(self.recovery_point, closed.base_offset)
                 self.flush_up_to(base)
-                seal_segment(self, closed)
+                for each in (*recovered, closed):
+                    seal_segment(self, each)
 
         self.env.schedule_in(self.parent_dir, "flush-log", flush)
         return segment

@@ -1,20 +1,27 @@
 """The check of a segment finds any change of its files, and the record of damage follows it."""
 
 import os
+import tracemalloc
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from odradek.log.management._splice import holes_of
+from odradek.log.config import LogConfig
+from odradek.log.errors import CorruptRecordError
+from odradek.log.management._splice import holes_of, record_loss
 from odradek.log.partition._cuts import cut_tail
-from odradek.log.partition._damage import Damage, damage_of, report_damage
+from odradek.log.partition._damage import Damage, damage_of, report_damage, seal_segment
 from odradek.log.partition._scrubbing import inspect_segment, scrub_segment
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition.retention import delete_old_segments
 from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import encode_wrapper
 from odradek.log.records.record import ControlType, Record
 from tests.support.batches import build_batch
-from tests.unit.log.harness import TP, Harness
+from tests.unit.log.harness import TP, Harness, append, contents
 from tests.unit.log.test_cleaner import COMPACT, _clean, _marker, _open, _put
 from tests.unit.log.test_damaged_segments import flipped
 
@@ -201,3 +208,90 @@ def test_a_repair_does_not_ask_for_the_intact_wrapper_after_damage(harness, magi
     with flipped(path, len(wrappers[0]) - 1, 0x01):
         assert holes_of(scrub_segment(log, 0), 0) == [range(4)]
         assert log.read(4, 9_000).records.read() == b"".join(wrappers[1:])
+
+
+def remove(harness, pattern):
+    for path in harness.partition_dir.glob(pattern):
+        path.unlink()
+
+
+@pytest.mark.parametrize("how", ["in a gap", "in the last segment"])
+def test_no_later_check_takes_a_lost_abort_for_a_commit(harness, how):
+    log = _open(harness)
+    log.producers.config.transaction_verification_enable = False
+    _put(log, (b"k", b"aborted"), producer_id=1, producer_epoch=0, base_sequence=0, transactional=True)
+    segment = log.roll()
+    _marker(log, ControlType.ABORT)
+    if how == "in a gap":
+        log.roll()
+    _put(log, (b"k", b"plain"))
+    harness.stop(log)
+    seal_segment(log, log.active_segment, is_last=True)
+    if how == "in a gap":
+        remove(harness, f"{segment.base_offset:020d}.*")
+        record_loss(log := _open(harness), 1)
+    else:
+        remove(harness, "*.txnindex")
+        with open(segment.path, "r+b") as file:
+            os.pwrite(file.fileno(), b"damaged", 30)
+        log = _open(harness)
+    log.update_high_watermark(3)
+    for _ in range(3):
+        with pytest.raises(CorruptRecordError):
+            log.read(0, 9_000, FetchIsolation.TXN_COMMITTED)
+        scrub(log)
+
+
+@pytest.mark.parametrize("how", ["flipped", "older"])
+@pytest.mark.parametrize("is_closed", [False, True])
+def test_retention_does_not_go_by_a_damaged_time_index(tmp_path, is_closed, how):
+    harness = Harness(tmp_path, LogConfig(retention_ms=60_000))
+    path, log = harness.partition_dir / f"{0:020d}.timeindex", harness.open()
+    append(log, b"expired", timestamp=harness.clock.wall_ms() - 90_000)
+    harness.stop(log)
+    older, log = path.read_bytes(), harness.open()
+    append(log, b"recent", timestamp=harness.clock.wall_ms())
+    if is_closed:
+        log.roll()
+    harness.stop(log)
+    newest = path.read_bytes()[-12:]
+    timestamp = int.from_bytes(newest[:8])
+    path.write_bytes(
+        older if how == "older" else (timestamp ^ 1 << timestamp.bit_length() - 1).to_bytes(8) + newest[8:]
+    )
+    log = harness.open(recovery_point=2)
+    log.update_high_watermark(2)
+    delete_old_segments(log)
+    assert contents(log) == [(0, b"expired"), (1, b"recent")]
+
+
+@pytest.mark.parametrize("how", ["length", "lost"])
+def test_a_search_by_time_does_not_pass_over_damage(harness, log, how):
+    scrub(log)
+    segment = log.segments[1]
+    timestamp, offset = segment.max_timestamp
+    assert fetch_offset_by_timestamp(log, timestamp).offset == offset
+    length = segment.position_of(offset) + 9
+    harness.stop(log)
+    if how == "lost":
+        remove(harness, f"{segment.base_offset:020d}.*")
+    log = _open(harness)
+    with flipped(segment.path, length, 0x10) if how == "length" else nullcontext(), pytest.raises(CorruptRecordError):
+        fetch_offset_by_timestamp(log, timestamp)
+
+
+def test_a_check_does_not_read_the_preallocated_ends_of_indexes(tmp_path):
+    log = Harness(tmp_path, LogConfig(index_interval_bytes=0)).open()
+    for number in range(1500):
+        append(log, b"value", timestamp=number + 1)
+    index = log.active_segment.time_index
+    assert index.length > 10_000_000
+    tracemalloc.start()
+    try:
+        assert inspect_segment(log, 0).faults == {}
+        assert tracemalloc.get_traced_memory()[1] < 2_000_000
+    finally:
+        tracemalloc.stop()
+    with open(index.path, "r+b") as file:
+        os.pwrite(file.fileno(), (1).to_bytes(8), index.used_bytes - 12)
+    assert list(inspect_segment(log, 0).faults) == [".timeindex"]

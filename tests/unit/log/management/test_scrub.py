@@ -1,5 +1,7 @@
 """Whatever happens to a file, a reader gets the right records or an error, and the damage is named exactly."""
 
+import ctypes
+import mmap
 import os
 import random
 import shutil
@@ -246,28 +248,39 @@ def test_the_seals_of_another_history_are_gone_after_cuts(tmp_path):
     assert broker.log.number_of_segments > 3
 
 
+def is_cached(fd, position):
+    """Unlike a read with RWF_NOWAIT, this starts no read, which a fast disk could finish before the call returns."""
+    with mmap.mmap(fd, mmap.PAGESIZE, access=mmap.ACCESS_COPY, offset=position) as page:
+        state, mincore = ctypes.c_ubyte(), ctypes.CDLL(None).mincore
+        address = ctypes.addressof(ctypes.c_char.from_buffer(page))
+        assert mincore(ctypes.c_void_p(address), ctypes.c_size_t(mmap.PAGESIZE), ctypes.byref(state)) == 0
+    return bool(state.value & 1)
+
+
 @linux_only("RWF_NOWAIT")
-def test_the_scrub_leaves_the_page_cache_as_it_was(tmp_path):
-    path = Path(tmp_path / "file")
+def test_the_scrub_leaves_the_page_cache_as_it_was(tmp_path, monkeypatch):
+    path, preadv = Path(tmp_path / "file"), os.preadv
     path.write_bytes(data := os.urandom(1 << 20))
+
+    def with_a_slow_disk(fd, buffers, position, flags):
+        was_cached, count = is_cached(fd, position - position % mmap.PAGESIZE), preadv(fd, buffers, position, flags)
+        if flags & os.RWF_NOWAIT and not was_cached:
+            raise BlockingIOError
+        return count
+
     with path.open("rb") as file:
         fd = file.fileno()
-
-        def is_cached():
-            try:
-                return os.preadv(fd, [bytearray(1)], 1 << 18, os.RWF_NOWAIT) > 0
-            except BlockingIOError:
-                return False
-
         os.fsync(fd)
-        assert read_sparing_cache(fd, 1 << 19, 0) == data[: 1 << 19]
         try:
-            assert is_cached()
+            preadv(fd, [bytearray(1)], 0, os.RWF_NOWAIT)
         except OSError:
             pytest.skip("this file system does not tell what is cached")
+        monkeypatch.setattr(os, "preadv", with_a_slow_disk)
+        assert read_sparing_cache(fd, 1 << 19, 0) == data[: 1 << 19]
+        assert is_cached(fd, 1 << 18)
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
         assert read_sparing_cache(fd, 1 << 19, 0) == data[: 1 << 19]
-        assert not is_cached()
+        assert not is_cached(fd, 1 << 18)
 
 
 def test_recorded_damage_outlasts_the_seal_that_showed_it(tmp_path):
@@ -310,3 +323,38 @@ def test_a_lost_file_of_an_empty_segment_is_created_again(tmp_path, is_active, s
     assert (found.items() > records.items(), passed, log.damage) == (True, set(), ())
     broker.manager.shutdown()
     assert errors(tmp_path) == []
+
+
+@pytest.mark.parametrize("is_running", [False, True])
+@pytest.mark.parametrize("number", [1, 2, 3])
+def test_a_segment_that_is_lost_with_all_its_files_reveals_no_aborted_record(tmp_path, number, is_running):
+    broker = Broker(tmp_path)
+    broker.write(12)
+    records, _ = broker.consume()
+    lost = broker.log.segments[number]
+    (lost.close_handles if is_running else broker.manager.shutdown)()
+    for path in tmp_path.glob(f"*/{lost.base_offset:020d}.*"):
+        path.unlink()
+    if not is_running:
+        broker.start()
+    for _ in range(3):
+        broker.scrub()
+        found, passed = broker.consume()
+        assert found == {offset: each for offset, each in records.items() if offset not in passed}
+    broker.manager.shutdown()
+
+
+@pytest.mark.parametrize("rolls", [False, True])
+def test_recovered_segments_are_sealed_when_they_are_flushed(tmp_path, rolls):
+    broker = Broker(tmp_path)
+    broker.write(12)
+    broker.start()  # as after a kill
+    closed = [Path(each.path) for each in broker.log.segments[:-1]]
+    assert not any(path.with_suffix(".seal.deleted").exists() for path in closed)
+    if rolls:
+        broker.write(3, first=12)
+    broker.manager.shutdown()
+    os.truncate(closed[1], next(iter_entries(closed[1].read_bytes())).size_in_bytes)
+    broker.start()
+    assert [each.segment for each in damage_of(broker.log)] == [int(closed[1].stem)]
+    broker.manager.shutdown()
