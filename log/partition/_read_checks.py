@@ -41,9 +41,13 @@ class RecentReads:
         return offset >= marked_offset and now_ms - marked_ms <= 2 * _MARK_MS
 
     def is_repeated(self, offset: int, now_ms: int) -> bool:
-        if len(self._due) >= _REMEMBERED_READS:
-            self._due = {}
-        return now_ms >= self._due.setdefault(offset, now_ms + _REPEAT_MS)
+        """A reader that advances replaces its last offset, so that it does not push out one that is stuck."""
+        due = self._due
+        if offset not in due:
+            due.pop(max((each for each in list(due) if each < offset), default=-1), None)
+            if len(due) >= _REMEMBERED_READS:
+                due.clear()
+        return now_ms >= due.setdefault(offset, now_ms + _REPEAT_MS)
 
     def passed(self, offset: int, now_ms: int) -> None:
         """The checksums were right, so those who ask again are other readers."""

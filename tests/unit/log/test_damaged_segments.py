@@ -116,6 +116,22 @@ def read_from(log, offset):
         records.release()
 
 
+def test_a_repeated_read_is_checked_however_many_come_in_between(harness):
+    """As when a repair fetches a long log again from a copy whose damage is not known yet."""
+    log = _open(harness)
+    for _ in range(100):
+        _put(log, (b"k", b"v"))
+    segment = log.active_segment
+    with flipped(segment.path, segment.size - 2, 0x01):
+        for offset in range(100):
+            log.read(offset, 1, min_one_message=True).records.release()
+        harness.clock.advance(250)
+        for offset in range(99):
+            log.read(offset, 1, min_one_message=True).records.release()
+        with pytest.raises(CorruptRecordError):
+            log.read(99, 1, min_one_message=True)
+
+
 def test_checksums_that_have_passed_rest_and_those_that_fail_do_not(harness, log):
     for _ in range(2):
         intact = read_from(log, 0)
