@@ -156,7 +156,8 @@ class Splice:
                 cleaner.manager.maybe_truncate_position(log.parent_dir, tp, self.offsets.start)
             with swapping:
                 self._swap()
-            for base in sorted({each.base_offset for each in (*self.old, *self._new)}):
+            recorded = {each.segment for each in log.damage if each.segment in self.offsets}  # may have been merged
+            for base in sorted(recorded.union(each.base_offset for each in (*self.old, *self._new))):
                 scrub_segment(log, base)
 
     def _check_unchanged(self) -> None:

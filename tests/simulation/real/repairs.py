@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 from odradek.broker.replication._peers import Peers
 from odradek.controller.config import ControllerConfig
-from odradek.log.partition._damage import damage_of
+from odradek.log.partition._damage import Damage, damage_of, report_damage
 from odradek.log.records.record import iter_records
 from odradek.network.protocol._replica_tags import MARK, GivenUp, GiveUp, HeldBack, carried, tags_of
 from odradek.network.protocol.errors import ErrorCode
@@ -203,6 +203,17 @@ def three_compacted_replicas_are_damaged_in_different_places(site):
     for number, offset in zip(BROKERS, common[:: len(common) // 3], strict=False):
         site.flip(number, TABLE, offset)
     site.check_all()
+
+
+@script
+def a_repair_ends_if_the_cleaner_has_merged_the_damaged_segment(site):
+    """The damage was recorded after a cleaning had read the segment."""
+    _begin(site, 2)
+    site.compact()
+    log = site.log(2, TABLE)
+    merged = next(each for each in range(log.log_end_offset) if log.local.segments.get(each) is None)
+    report_damage(log, Damage(merged, merged, merged, "wrong checksum"))
+    site.check_all([2])
 
 
 @script
@@ -468,6 +479,21 @@ def _damage_everywhere(site, offset, numbers=BROKERS):
     answer = site.ask(site.cluster.state_of(EVENTS).leader, fetch_request(EVENTS.topic, 0, -1, offset, 9_000), 11)
     if answer.responses[0].partitions[0].error_code != ErrorCode.CORRUPT_MESSAGE:
         raise InvariantBroken(Invariant.DURABILITY, f"offset {offset} is passed over")
+
+
+@script
+def a_leader_does_not_resign_for_a_replica_with_the_same_damage_whose_disk_hangs(site):
+    _begin(site, 2)
+    _damage_everywhere(site, 0)
+    site.wait_in_sync()
+    before = site.cluster.state_of(EVENTS)
+    follower = next(each for each in BROKERS if each != before.leader)
+    site.patch(site.log(follower).env.disks, "responds", lambda directory: False)
+    for listener in site.log(before.leader).env.damage_listeners:
+        listener(EVENTS)
+    site.cluster.runtime.run_for(1_000)
+    if site.cluster.state_of(EVENTS).leader_epoch != before.leader_epoch:
+        raise InvariantBroken(Invariant.GOOD_REPLICAS_LEAD, "the leader has resigned")
 
 
 @script
