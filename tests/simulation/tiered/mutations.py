@@ -58,16 +58,16 @@ def local_retention_does_not_wait_for_the_upload(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.REMOTE_COVERAGE)
 def a_segment_counts_as_uploaded_when_its_beginning_is(patch: Patch) -> None:
-    delete = retention.delete_uploaded_segments
+    uploaded = retention._uploaded
 
     def rounded_up(log, covered_end):
         def end():
             following = log.local.segments.higher(covered_end() - 1)
-            return 0 if following is None else following.base_offset
+            return covered_end() if following is None else following.base_offset
 
-        return delete(log, end)
+        return uploaded(log, end)
 
-    patch.setattr(retention, "delete_uploaded_segments", rounded_up)
+    patch.setattr(retention, "_uploaded", rounded_up)
 
 
 @MUTATIONS.add(Invariant.REMOTE_HISTORY)
