@@ -71,6 +71,9 @@ def _refused_commit_creates_no_group(scenes):
     differing = {key for key in now.ours | now.kafka if now.ours.get(key) != now.kafka.get(key)}
     if is_missing(now.ours):
         has_looked = responds(now.ours, "GROUP_ID_NOT_FOUND", "ILLEGAL_GENERATION")
+        if now.step == "list_groups":  # a sequence has one group
+            unlisted = [{key: each[key] for key in each.keys() - {"groups"}} for each in now.kafka["responses"]]
+            has_looked = now.ours["responses"] == unlisted
         return differing <= ({"group", "responses"} if has_looked else {"group"})
     if now.step in ("share_join", "alter_share_offsets") and responds(now.kafka, "GROUP_ID_NOT_FOUND"):
         return differing <= {"group", "responses", "share_offsets"}  # the name is taken by a group of another type

@@ -48,6 +48,7 @@ MISSING, EMPTY = {"group": {"error_code": "GROUP_ID_NOT_FOUND"}}, {"group": {"gr
         ("fetch_offsets", {}, EMPTY, True),
         ("delete_group", {"responses": [{"error_code": "GROUP_ID_NOT_FOUND"}]}, {}, True),
         ("classic_join", {"group": {"group_state": "Stable"}}, {}, True),
+        ("list_groups", {"responses": [{}]}, {"responses": [{"groups": [{"group_id": "g"}]}], **EMPTY}, True),
         ("fetch_offsets", EMPTY, {}, False),
         ("fetch_offsets", {"offsets": {"committed_offset": 7}}, EMPTY, False),
         ("list_groups", {"responses": [{"error_code": "NOT_COORDINATOR"}]}, EMPTY, False),
