@@ -110,8 +110,10 @@ class Administration:
 
         self._wait_for(topic, f"{partitions} partitions with leaders", is_led)
         # In KRaft mode, Metadata names a leader before that broker has created its replica.
-        kraft = [broker for broker in self.running if "process.roles" in broker.settings]
-        eventually(lambda: all(_serves(broker, topic) for broker in kraft), f"the replicas of {topic}")
+        # With tiered storage, a new leader first compares its log with the store.
+        signs = {"process.roles", "odradek.remote.store"}
+        late = [broker for broker in self.running if signs & broker.settings.keys()]
+        eventually(lambda: all(_serves(broker, topic) for broker in late), f"the replicas of {topic}")
 
     def delete_topic(self, topic: str) -> None:
         """Also waits until the name is free, unless the deletion needs a broker that does not run."""
