@@ -185,7 +185,8 @@ def _why_incomplete(store: Store, source: SourcePartition, names: list[str], int
     for name in uploaded_after(store, place, names, manifest, replace(intent, uploads=())):
         if place.key(name, SNAPSHOT_FILE) in store.keys(place.key(name)):  # it is written last
             return f"the manifest is older than the segment {place.key(name)}"
-    if intent.is_ahead_of(manifest) and manifest.end_offset < intent.end_offset:
+    may_be_displaced = 0 < manifest.end_offset <= intent.given_up_below
+    if intent.is_ahead_of(manifest) and (manifest.end_offset < intent.end_offset or may_be_displaced):
         return f"the manifest is older than {place.intent_key}"
     return None
 

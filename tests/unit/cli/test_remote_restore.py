@@ -25,6 +25,7 @@ from odradek.timer.clock import ManualClock
 from tests.support.commands import run
 from tests.support.memory_store import MemoryStore
 from tests.support.uploaded_history import PLACE, History, change_manifest, expire
+from tests.unit.log.remote.replicas import Replica, values
 
 TO = Place("new-cluster", "t", b"n" * 16, 0)
 
@@ -252,3 +253,14 @@ def test_a_failed_restore_says_what_it_leaves(site, cause, monkeypatch):
         target.start.side_effect = CommandError("not adopted")
     done = restore()
     assert (done.code, "topic t is left with max.message.bytes=0" in done.err) == (1, True), done.err
+
+
+def test_an_earlier_manifest_is_incomplete_also_if_it_is_longer_than_the_history_that_displaced_it(tmp_path):
+    a = Replica(tmp_path / "a", MemoryStore()).lead(0).write(2, 6).upload()
+    earlier = a.store.objects[a.place.manifest_key]
+    Replica(tmp_path / "b", a.store).follow(a, 2).lead(1, is_unclean=True).write(2).upload()
+    a.store.objects[a.place.manifest_key] = earlier
+    (partition,) = read_source(Reader(a.store), [a.place], False, None).partitions
+    assert "the manifest is older than intents/" in "".join(partition.faults)
+    (partition,) = read_source(Reader(a.store), [a.place], False, None, rebuilds=True).partitions
+    assert (a.remote_values(partition.manifest), partition.gaps) == (values(0, 0, 2) + values(1, 2, 4), [])
