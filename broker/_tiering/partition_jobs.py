@@ -6,6 +6,7 @@ They run in different pools, so slow uploads do not keep other partitions from f
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -17,10 +18,12 @@ from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.task_metrics import TaskMetrics
 from odradek.broker.replication._completeness import StoreWait
 from odradek.broker.replication.partition import Partition
+from odradek.log._remote.intent import load_intent
 from odradek.log._remote.local_segments import roll_if_due
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.retention import apply_local_retention, apply_total_retention
+from odradek.log._remote.store import StoreError
 from odradek.log._remote.task import LeaderTask
 from odradek.log._remote.writer import Deposed, Leadership
 from odradek.log.partition.partition_log import PartitionLog
@@ -31,6 +34,17 @@ _AFTER_UPLOAD_MS = 1_000
 """How soon local retention follows an upload."""
 BRIEF_WAIT_MS = 3_000
 """How long a new leader that knows of no loss refuses requests at most, while the store does not respond."""
+_HUNG_DISK_MS = 1_000
+"""How soon a job comes back that has left a log directory alone."""
+
+
+@dataclass(slots=True)
+class FirstLooks:
+    """New leaders read where the store ends on threads of their own, since their tasks may queue for minutes."""
+
+    pool: JobPool
+    answered_ms: int = 0
+    """When the store last told one. Lock-free: replaced in one step."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +55,7 @@ class Shared:
     settings: Callable[[], TieringSettings]
     copiers: JobPool
     expirers: JobPool
+    looks: FirstLooks
     quota: CopyQuota
     metrics: TaskMetrics
     chance: Chance
@@ -55,6 +70,11 @@ def _has_left_store(log: PartitionLog) -> bool:
     return log.config.remote_log_delete_on_disable and not log.config.remote_storage_enable
 
 
+def _hangs(log: PartitionLog) -> bool:
+    """The jobs of such a directory would take all threads of a pool, one after another."""
+    return not log.env.disks.responds(log.parent_dir)
+
+
 class PartitionJobs:
     """Lives as long as this broker has the partition, from when it was first tiered."""
 
@@ -66,24 +86,30 @@ class PartitionJobs:
         self._is_tiered: bool | None = None
         self._task: LeaderTask | None = None
         self._leads_since_ms = 0
+        # Lock-free: each job replaces its own in one step, and then reads both.
+        self._looked_for: Leadership | None = None
+        self._attempted_for: Leadership | None = None
         self._copying = Retries(f"{partition.topic_partition}: the upload task", shared.settings)
         self._expiring = Retries(f"{partition.topic_partition}: the retention task", shared.settings)
 
     def update(self) -> None:
-        """Notice a new role or config. For one thread."""
+        """Notice a new role or config. For one thread, which must not wait for a disk that hangs."""
         partition, before = self.partition, self.leadership
         if before is None or not before.holds():
-            with partition.lock:
-                log, epoch = partition.leader_log(), partition.leader_epoch
+            log, epoch = partition.leader_log(), partition.leader_epoch  # lock-free: `holds` refutes a torn pair
             self.leadership = None if log is None else self._new_leadership(log, epoch)
         log = partition.log
         is_tiered = log is not None and log.config.remote_storage_enable
         if (leadership := self.leadership) is not None and partition._is_withheld:
-            is_late = partition.environment.clock.monotonic_ms() - self._leads_since_ms >= BRIEF_WAIT_MS
-            if _has_left_store(leadership.log):
-                self._end_wait(leadership, StoreWait.UNTIL_COMPARED)
-            elif is_late:
-                self._end_wait(leadership, StoreWait.BRIEF)
+            if leadership is not before:
+                self._shared.looks.pool.schedule(self._look)
+            since_ms = self._leads_since_ms
+            if self._looked_for is not leadership:  # its turn comes while the store answers those before it
+                since_ms = max(since_ms, self._shared.looks.answered_ms)
+            is_late = partition.environment.clock.monotonic_ms() - since_ms >= BRIEF_WAIT_MS
+            has_left = _has_left_store(leadership.log)
+            if (has_left or is_late) and partition._is_free():
+                self._end_wait(leadership, StoreWait.UNTIL_COMPARED if has_left else StoreWait.BRIEF)
         if self.leadership is not before or is_tiered != self._is_tiered:
             self._is_tiered = is_tiered
             self._shared.copiers.schedule(self._copy)
@@ -138,8 +164,41 @@ class PartitionJobs:
             if leadership.holds() and self.partition._completeness.store_wait <= longest:
                 self.partition._await_store(StoreWait.NONE)
 
+    def _end_first_attempt(self) -> None:
+        leadership = self._attempted_for
+        if leadership is not None and leadership is self._looked_for and self.partition._is_withheld:
+            self._end_wait(leadership, StoreWait.ONE_ATTEMPT)
+
+    def _look(self) -> Iterator[float]:
+        """A leader that ends before the store waits for its comparison, however late that comes or often it fails."""
+        partition, leadership = self.partition, self.leadership
+        # After an unclean election, the log wins over the store.
+        if leadership is not None and partition._is_withheld and leadership.unclean_epoch < leadership.epoch:
+            end = self._uploaded_end(leadership.log)
+            if leadership.log.log_end_offset < end:
+                with partition.lock:
+                    if leadership.holds() and partition._is_withheld:  # then its task has yet to end the wait
+                        leadership.serve(False)
+        self._looked_for = leadership
+        self._end_first_attempt()
+        yield from ()
+
+    def _uploaded_end(self, log: PartitionLog) -> int:
+        """As far as the store tells. The leader's task reports the failures."""
+        remote, ends = self._shared.remote_logs.of(log), []
+        with suppress(StoreError):
+            ends.append((remote.refresh() or Manifest()).end_offset)
+        with suppress(StoreError):
+            ends.append(load_intent(remote.store, remote.place).intent.end_offset)
+        if ends:
+            self._shared.looks.answered_ms = self.partition.environment.clock.monotonic_ms()
+        return max(ends, default=0)
+
     def _copy(self) -> Iterator[float]:
         shared, leadership = self._shared, self.leadership
+        if leadership is not None and _hangs(leadership.log):
+            shared.copiers.schedule(self._copy, _HUNG_DISK_MS)
+            return
         with self._copying.attempt():
             if leadership is None:
                 self._task = None
@@ -156,8 +215,8 @@ class PartitionJobs:
                 if not leadership.holds():
                     return
                 raise  # the store knows of a later leader, and this broker does not
-        if leadership is not None and self.partition._is_withheld:
-            self._end_wait(leadership, StoreWait.ONE_ATTEMPT)
+        self._attempted_for = leadership
+        self._end_first_attempt()
         if self._task is not None and self._task.has_more:
             shared.copiers.schedule(self._copy)
             shared.expirers.schedule(self._expire, min(shared.settings().task_interval_ms, _AFTER_UPLOAD_MS))
@@ -172,6 +231,9 @@ class PartitionJobs:
             self._expiring.problem = None
             # It may be tiered again before a scan has noticed either change.
             shared.expirers.schedule(self._expire, shared.settings().task_interval_ms)
+            return
+        if _hangs(log):
+            shared.expirers.schedule(self._expire, _HUNG_DISK_MS)
             return
         with self._expiring.attempt():
             remote = shared.remote_logs.of(log)

@@ -25,7 +25,7 @@ class TieringSettings:
     retry_backoff_ms: int
     retry_backoff_max_ms: int
     task_threads: int
-    """`remote.log.manager.thread.pool.size`, which also limits the rebuilds of followers."""
+    """`remote.log.manager.thread.pool.size`, which also limits the rebuilds of followers and the first looks."""
     copier_threads: int
     expiration_threads: int
     delete_delay_ms: int

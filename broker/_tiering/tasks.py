@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from odradek.broker._tiering.copy_quota import CopyQuota
 from odradek.broker._tiering.jobs import JobPool
-from odradek.broker._tiering.partition_jobs import PartitionJobs, Shared
+from odradek.broker._tiering.partition_jobs import FirstLooks, PartitionJobs, Shared
 from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.task_metrics import Figures, TaskMetrics, figures_of
@@ -49,12 +49,13 @@ class RemoteTasks:
         self._listing = Retries("the listing of the store's topics", settings)
         copiers = JobPool("remote-copier", settings().copier_threads, clock, workers)
         self.expirers = JobPool("remote-expiration", settings().expiration_threads, clock, workers)
+        looks = FirstLooks(JobPool("remote-first-look", settings().task_threads, clock, workers))
         quota, task_metrics = CopyQuota(settings, clock, metrics), TaskMetrics(metrics, self._figures)
         self._shared = Shared(
-            remote_logs, settings, copiers, self.expirers, quota, task_metrics, chance, describe, generation
+            remote_logs, settings, copiers, self.expirers, looks, quota, task_metrics, chance, describe, generation
         )
         self._scanner = Worker("remote-scanner", self._scan, clock, workers=workers)
-        self._workers = [*copiers.workers, *self.expirers.workers, self._scanner]
+        self._workers = [*copiers.workers, *self.expirers.workers, *looks.pool.workers, self._scanner]
         idle = "RemoteLogManagerTasksAvgIdlePercent"
         metrics.gauge("kafka.log.remote", "RemoteLogManager", idle, lambda: copiers.idle_share)
 
