@@ -91,6 +91,8 @@ class Intent:
             configs=manifest.configs,
             uploads=tuple(name for name in self.uploads if name not in listed),
             doomed=tuple(name for name in self.doomed if name not in listed),
+            # A hole at either end is over once a segment covers it.
+            holes=tuple(hole for hole in self.holes if hole.segment or manifest.segment_at(hole.stop - 1) is None),
         )
 
     def abandoning_uploads(self) -> Intent:
@@ -103,8 +105,25 @@ class Intent:
             if left and Hole.of(manifest, left).segment == hole.segment:
                 yield left
 
+    def holes_from(self, manifest: Manifest, start: int) -> list[range]:
+        """What a log from offset `start` on has of the holes inside the manifest, and of one at its front."""
+        first = manifest.log_start_offset
+        front = [hole for hole in self.holes if not hole.segment and hole.stop == first and manifest.segments]
+        inside = [each for each in self.holes_in(manifest) if each.stop <= manifest.end_offset]
+        holes: list[Hole | range] = [*front, *inside]
+        return [left for each in holes if (left := range(max(each.start, start), each.stop))]
+
     def with_holes(self, manifest: Manifest, given_up: Sequence[range]) -> Intent:
         return replace(self, holes=tuple(sorted({Hole.of(manifest, each) for each in given_up})))
+
+    def lacks_uploads_of(self, manifest: Manifest) -> bool:
+        """Whether it has been lost or has gone back, or a leader of a release without intents has uploaded."""
+        last = manifest.segments[-1:]
+        return any(each.end_offset > self.end_offset and each.name not in self.uploads for each in last)
+
+    def doubting(self) -> Intent:
+        """For when nothing tells whether ZooKeeper's settings are the latest."""
+        return replace(self, doubted={}, is_accepted=False)
 
     def is_ahead_of(self, manifest: Manifest | None) -> bool:
         """Whether the manifest has been lost, or replaced by an earlier one."""

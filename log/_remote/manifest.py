@@ -124,6 +124,16 @@ class Manifest:
         segments = tuple(new if each == old else each for each in self.segments)
         return replace(self, segments=segments, pages=self.pages[: bisect_right(self.pages, old.base_offset, key=_END)])
 
+    def filled_by(self, new: Segment, epochs: Sequence[EpochEntry]) -> Manifest:
+        """With a segment for the offsets before the first one, or for those at the end of one that has none there."""
+        start, position = min(self.log_start_offset, new.base_offset), self.position_of(new.end_offset)
+        before = [*self.segments[:position]]
+        if before:
+            before[-1] = before[-1]._replace(end_offset=new.base_offset)
+        segments = (*(each for each in before if each.end_offset > start), new, *self.segments[position:])
+        pages = self.pages[: bisect_right(self.pages, new.base_offset, key=_END)]
+        return replace(self, log_start_offset=start, segments=segments, pages=pages).with_epochs(epochs)
+
     def epochs_before(self, own: Sequence[EpochEntry]) -> list[EpochEntry]:
         """The epoch history of a log with these records, after the earlier part that only this manifest has."""
         earlier = [each for each in self.epochs if own and each.start_offset < own[0].start_offset]

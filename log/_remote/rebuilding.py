@@ -113,10 +113,11 @@ class Rebuild:
     def write(self, store: Store, chance: Chance) -> None:
         """Raises `Conflict` if a leader has written meanwhile, and `StoreError`."""
         intent, version = self.recorded
-        if self.gaps:  # first, so that no interruption leaves a manifest with gaps that nothing records
+        if self.gaps:
             intent = intent.with_holes(self.manifest, [*intent.holes_in(self.manifest), *self.gaps])
             if self.gaps[-1].stop > self.manifest.end_offset:
                 intent = replace(intent, given_up_below=max(intent.given_up_below, self.gaps[-1].stop))
+        if self.gaps or intent.doubted is not None:  # first, so that no interruption leaves the manifest without them
             intent, version = save_intent(store, self.place, intent, version)
         manifest, _ = save(store, self.place, self.manifest, self.version, chance)
         save_intent(store, self.place, intent.after(manifest), version)
@@ -165,6 +166,8 @@ def plan_rebuild(store: Store, place: Place, now_ms: int) -> Rebuild:
         partition_count=max(source.partition_count, place.partition + 1),
         configs=source.configs,
     )
+    if intent.lacks_uploads_of(manifest):  # then it may lack later settings too
+        recorded = recorded._replace(intent=intent.doubting())
     return Rebuild(place, before, manifest, gaps, is_needed, version, recorded)
 
 

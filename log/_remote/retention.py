@@ -8,6 +8,7 @@ from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import NamedTuple
 
+from odradek.log._remote.intent import load_intent
 from odradek.log._remote.lineage import verified_end
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.reader import Reader
@@ -60,12 +61,13 @@ def _stored_end(log: PartitionLog, remote: RemoteLog, manifest: Manifest) -> tup
         if not doomed:
             return 0, None
         start, end = max(log.recorded_start, doomed[0].base_offset), _end_of(log, doomed[-1])
-    missing = first_missing(remote, manifest, start, end)
+    holes = load_intent(remote.store, remote.place).intent.holes_from(manifest, start)
+    kept, why = min([end, *(each.start for each in holes)]), "a rebuild has found no segment with them"
+    missing = first_missing(remote, manifest, start, kept)
     remote.missing = None if missing is None else missing[0]
-    if missing is None:
-        return end, None
-    base = missing[0].base_offset
-    return base, StoreError(f"keeping the local records from offset {base} on, since {missing[1]}")
+    if missing is not None:
+        kept, why = missing[0].base_offset, str(missing[1])
+    return kept, None if kept == end else StoreError(f"keeping the local records from offset {kept} on, since {why}")
 
 
 def first_missing(remote: RemoteLog, manifest: Manifest, start: int, end: int) -> tuple[Segment, StoreError] | None:

@@ -70,6 +70,6 @@ class SettingsCheck:
         intent, place = self._writer.intent, self._writer.remote.place
         if intent.doubted is not None:
             raise Held(
-                f"nothing is deleted, since ZooKeeper has gone back ({changes_of(intent)}); check the topic's "
+                f"nothing is deleted, since ZooKeeper may have gone back ({changes_of(intent)}); check the topic's "
                 f"configs, and then run {command_for('accept', place)}"
             )

@@ -6,11 +6,12 @@ import logging
 import math
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import NamedTuple
 
 from odradek.log._remote.alignment import align, give_up, new_upload
 from odradek.log._remote.batches import below
-from odradek.log._remote.intent import Held
+from odradek.log._remote.intent import Held, Hole
 from odradek.log._remote.local_segments import closed_segment
 from odradek.log._remote.manifest import UNCLAIMED, Manifest, Segment
 from odradek.log._remote.reader import Reader
@@ -107,6 +108,7 @@ class LeaderTask:
             if self._common is not None:
                 align(writer, self._reader, self._common)
                 self._common = None
+        yield from self._fill_holes()
         self._synchronize()
         try:
             if is_settled:
@@ -132,12 +134,34 @@ class LeaderTask:
         self._is_tiered, self._unfinished, self._runs_until_sweep = None, None, 0
         return True
 
+    def _local_holes(self) -> list[range]:
+        log, writer = self.leadership.log, self._writer
+        return writer.intent.holes_from(writer.manifest, max(log.local_log_start_offset, log.recorded_start))
+
+    def _fill_holes(self) -> Iterator[int]:
+        """Upload the offsets that a rebuild has given up, as far as the local log has them."""
+        writer, log = self._writer, self.leadership.log
+        for hole in self._local_holes():
+            if closed_segment(self.leadership, hole.stop - 1) is None:
+                return
+            self._runs_until_sweep = 0
+            with self._counted("Copy"):
+                segment = yield from self._upload(hole.start, hole.stop)
+                if segment is None:
+                    return
+                manifest, intent = writer.manifest, writer.intent
+                rest = (it for it in intent.holes_in(manifest) if it.start < hole.start and it.stop == hole.stop)
+                if left := [Hole.of(manifest, range(each.start, hole.start)) for each in rest]:
+                    writer.record(replace(intent, holes=tuple(sorted({*intent.holes, *left}))))
+                writer.commit(manifest.filled_by(segment, manifest.epochs_before(log.leader_epoch_cache.entries)))
+            logger.warning("%s: uploaded offsets %d to %d again", log.topic_partition, hole.start, hole.stop - 1)
+
     def _synchronize(self) -> None:
         """The higher recorded start wins; a new leader may not have heard of its predecessor's."""
         log, manifest = self.leadership.log, self._writer.manifest
         with log.lock:
             self.leadership.check()
-            offset = min(manifest.log_start_offset, log.high_watermark)
+            offset = min(manifest.log_start_offset, log.high_watermark, *(each.start for each in self._local_holes()))
             log.maybe_increment_log_start_offset(offset, "the remote manifest starts there")
         updated = manifest.starting_at(log.recorded_start)
         if updated is not manifest or self.leadership.describe() != (manifest.partition_count, manifest.configs):

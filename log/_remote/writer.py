@@ -128,8 +128,9 @@ class ManifestWriter:
     def claim(self, found: Found, manifest: Manifest) -> None:
         """Fence earlier leaders and earlier requests, whose uploads are thereby abandoned."""
         self._recorded = found.recorded
-        if not self.intent.revision and self._has_other_settings(manifest):
-            self.record(replace(self.intent, doubted={}))  # without an intent, nothing tells which are the later ones
+        is_outdated = not self.intent.revision or self.intent.lacks_uploads_of(manifest)
+        if is_outdated and self._has_other_settings(manifest):
+            self.record(self.intent.doubting())
         self._write(manifest, found.version, self.intent.abandoning_uploads())
 
     def _has_other_settings(self, manifest: Manifest) -> bool:

@@ -207,7 +207,11 @@ def test_the_manifest_and_the_disk_are_lost(site, lost):
     assert it.keeps(data)
     assert wire.produce(it.first, TOPIC, wire.batch([b"early"])).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert "would be rebuilt" in it.remote(*it.advice("rebuild"), "--dry-run").out
-    it.follow_advice("rebuild")
+    if "intents" in lost:  # then nothing shows that the settings are the latest
+        assert "odradek remote accept" in it.remote(*it.advice("rebuild")).err
+        it.follow_advice("accept", "--force")
+    else:
+        it.follow_advice("rebuild")
     assert it.fill().stored() == it.values
 
 
@@ -262,6 +266,7 @@ def test_all_disks_are_lost_and_the_backup_of_zookeeper_is_three_elections_old(s
     it.restore(backup)
     it.cluster.start()
     wait_in_sync(it.cluster, TOPIC)
+    it.cluster.elect(TOPIC, 0)  # either of the empty replicas may have been elected
     eventually(lambda: wire.list_offset(it.first, TOPIC, -1).offset == len(it.values), it.first.log_tail)
     assert it.fill().stored() == it.values
     eventually(lambda: it.health().code == 0, lambda: it.health().out)

@@ -69,6 +69,8 @@ def rebuild(store: Store, places: list[Place], allows_gaps: bool, dry_run: bool)
             refused.append(place)
         elif not dry_run:
             plan.write(store, SystemChance())
+            if plan.recorded.intent.doubted == {}:
+                note(f"{place}: the store has lost its settings; its leader will ask for `odradek remote accept`.")
         table.append([*_figures(plan), result])
     rows(["PARTITION", "END-BEFORE", "FIRST-OFFSET", "END-OFFSET", "SEGMENTS", "RESULT"], table)
     if refused:

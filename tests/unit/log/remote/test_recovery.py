@@ -6,9 +6,11 @@ from odradek.log._remote.intent import Held, accept_settings, allow_displacing, 
 from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, part_file
 from odradek.log._remote.manifest_format import load_displaced
 from odradek.log._remote.rebuilding import plan_rebuild
+from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log._remote.store import Conflict, StoreError
 from odradek.log._remote.takeover import EPOCH_MARGIN
 from odradek.log._remote.writer import Deposed
+from odradek.log.partition.appends import append_as_follower
 from odradek.log.partition.retention import delete_old_segments
 from tests.unit.log.remote.replicas import values
 from tests.unit.log.remote.test_leader_task import sweep
@@ -61,7 +63,7 @@ def test_a_manifest_that_has_gone_back_is_rebuilt(replica, fate, with_intent, ha
     assert plan.manifest.segments == tuple(each._replace(uploaded_ms=it.uploaded_ms) for each, it in zip(
         whole.segments, plan.manifest.segments, strict=True
     ))  # fmt: skip
-    if fate == "damaged" and with_intent:
+    if with_intent:
         with pytest.raises(Held, match="odradek remote accept"):
             leader.upload()
         accept(a)
@@ -148,7 +150,7 @@ def test_settings_that_have_gone_back_delete_nothing_until_they_are_accepted(rep
     a.zookeeper.update(backup)
     for epoch, change in enumerate([{"retention_ms": 10**9}, {"retention_ms": 10**10}, settings], 1):
         a.configure(**change)
-        with pytest.raises(Held, match=r"ZooKeeper has gone back .*retention\.ms is 1000"):
+        with pytest.raises(Held, match=r"ZooKeeper may have gone back .*retention\.ms is 1000"):
             a.lead(epoch).upload()
         assert (a.expire(), data_of(a)) == (0, before)
     accept(a)
@@ -359,3 +361,92 @@ def test_without_an_intent_the_manifests_own_settings_are_believed(replica):
     a.configure(retention_bytes=0)
     a.lead(0).write(2).upload().store.delete([a.place.intent_key])
     assert a.lead(1).upload().expire() == 2
+
+
+@pytest.mark.parametrize("manifest", ["kept", "earlier", "lost"])
+@pytest.mark.parametrize("intent", ["earlier", "lost"])
+def test_settings_are_doubted_if_zookeeper_and_the_intent_have_both_gone_back(replica, intent, manifest):
+    """A leader of release 0.3.0 leaves an earlier intent too."""
+    a = replica()
+
+    def retain(size):
+        a.overrides = {"retention.bytes": str(size)}
+        a.configure(retention_bytes=size)
+
+    retain(1)
+    a.lead(0).write(2).upload()
+    backup, earlier = dict(a.zookeeper), dict(a.store.objects)
+    retain(-1)
+    before = data_of(a.write(2, 2).upload())
+    a.zookeeper.update(backup)
+    retain(1)
+    for key, fate in ((a.place.intent_key, intent), (a.place.manifest_key, manifest)):
+        if fate != "kept":
+            a.store.delete([key])
+            a.store.objects |= {key: earlier[key]} if fate == "earlier" else {}
+    if manifest != "kept":
+        rebuild(a)
+    with pytest.raises(Held, match="odradek remote accept"):
+        a.lead(1).upload()
+    assert (a.expire(), data_of(a)) == (0, before)
+    accept(a)
+    assert a.upload().expire() == 4
+
+
+def without_segment(leader, position):
+    """The manifest is lost too, and the operator gives the offsets up."""
+    remove_segment(leader, position)
+    leader.store.delete([leader.place.manifest_key])
+    assert rebuild(leader).gaps == [range(4 * position, 4 * position + 4)]
+    return leader
+
+
+def holes_of(replica):
+    return [*load_intent(replica.store, replica.place).intent.holes_in(replica.stored)]
+
+
+@pytest.mark.parametrize("position", [0, 1, 3])
+@pytest.mark.parametrize("failing", [None, "data/", "manifests/", "intents/"])
+def test_offsets_that_a_rebuild_gave_up_stay_on_the_disk_until_they_are_uploaded_again(replica, position, failing):
+    a = without_segment(replica().lead(0).write(4).lead(1).write(4, 4, 4, 4).upload(), position)
+    with pytest.raises(StoreError, match=f"keeping the local records from offset {4 * position} on"):
+        a.trim()
+    assert a.log.local_log_start_offset == 4 * position
+    if failing:
+        a.store.after = lambda _, key: key.endswith(INDEX_FILE) and a.store.lose_response(None, failing)
+        with pytest.raises(StoreError, match="timed out"):
+            a.lead(2).upload()
+        a.store.after = lambda *_: None
+    sweep(a.lead(3))
+    assert (a.trim(), a.log.log_start_offset, a.stored.epochs) == (20, 0, ((0, 0), (1, 4)))
+    assert (a.remote_values(), holes_of(a), a.unlisted()) == (values(0, 0, 4) + values(1, 4, 20), [], [])
+
+
+@pytest.mark.parametrize(("position", "start", "holes"), [(0, 2, []), (1, 0, [range(4, 6)])])
+def test_a_leader_uploads_the_part_of_a_gap_that_it_has(replica, position, start, holes):
+    a = replica().lead(0).write(4, 4, 4).upload()
+    b = replica().follow(a, 4 * position + 2, 12)
+    delete_uploaded_segments(b.log, lambda: 4 * position + 2)
+    without_segment(b, position).lead(1).upload()
+    assert b.remote_values() == values(0, 0, 4 * position) + values(0, 4 * position + 2, 12)
+    assert (b.trim(), b.log.log_start_offset, holes_of(b)) == (12, start, holes)
+
+
+def test_the_log_start_waits_for_a_gap_at_the_front_that_is_in_the_active_segment(replica):
+    a, b = replica().lead(0).write(4, 4).upload(), replica()
+    for offset in range(8):
+        append_as_follower(b.log, a.log.read(offset, 1, min_one_message=True).records.read())
+    assert without_segment(b, 0).lead(1).upload().log.log_start_offset == 0
+    b.roll()
+    assert b.upload().remote_values() == values(0, 0, 8)
+
+
+@pytest.mark.parametrize("position", [0, 1])
+def test_a_gap_that_was_filled_does_not_bring_back_records_that_were_deleted_since(replica, position):
+    a = replica().lead(0).write(4, 4).upload()
+    earlier, start = replica().follow(a, 4, 8), 4 * position + 4
+    without_segment(a, position).lead(1).write(4).upload()
+    earlier.follow(a, 12)
+    a.log.maybe_increment_log_start_offset(start, "test")
+    a.upload()
+    assert earlier.lead(2).upload().log.log_start_offset == start
