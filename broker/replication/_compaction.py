@@ -21,14 +21,12 @@ from odradek.network.protocol._replica_tags import HeldPartition, Holding, Offse
 def holding_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> Holding:
     """What this broker tells another replica.
 
-    A damaged log counts as not compacted, since its repair may bring older values back. So does one whose disk hangs.
+    A damaged log counts as not compacted, since its repair may bring older values back.
     """
     log = logs.get_log(tp)
-    if log is None:
-        return Holding()
+    if log is None or not logs.env.disks.responds(log.parent_dir):
+        return Holding(is_readable=False)
     damage = [Offsets(start=each.first_offset, end=each.last_offset + 1) for each in damage_of(log)]
-    if not logs.env.disks.responds(log.parent_dir):
-        return Holding(damage=damage)
     clean_offset = -1 if logs.cleaner is None else log.log_start_offset
     if logs.cleaner is not None and log.config.compact and not damage and partitions._held_in(tp) is None:
         clean_offset = max(clean_offset, logs.first_dirty_offset(log))

@@ -54,7 +54,7 @@ class Peers:
         return () if known is None else tuple(known.isr)
 
     def holding(self, partition: Partition, broker: int) -> Holding | None:
-        """None from Apache Kafka and earlier releases. Raises `NO_ANSWER`."""
+        """None from Apache Kafka and earlier releases. Raises `NO_ANSWER`, also if it cannot read its log."""
         version, (topic, number) = (
             self._config.version.offset_for_leader_epoch_request_version,
             partition.topic_partition,
@@ -64,7 +64,10 @@ class Peers:
         asked = OffsetForLeaderTopic(topic=topic, partitions=[OffsetForLeaderPartition(partition=number)])
         request = OffsetForLeaderEpochRequest(replica_id=self._config.broker_id, topics=[asked], unknown_tags=MARK)
         with self._connection(broker) as connection:
-            return carried(connection.call(request, version).topics[0].partitions[0], Holding)
+            holding = carried(connection.call(request, version).topics[0].partitions[0], Holding)
+        if holding is not None and not holding.is_readable:
+            raise ApiError(ErrorCode.REPLICA_NOT_AVAILABLE)
+        return holding
 
     def batches(self, partition: Partition, broker: int, offsets: range) -> Batches:
         """See `Copy.read`. Raises `NO_ANSWER`, also at its high watermark, and `CorruptRecordError`.

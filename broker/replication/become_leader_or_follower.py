@@ -206,11 +206,14 @@ class RoleChanges:
                 (carried(state, Guidance) or GUARDED) if takes_reports and len(state.replicas) > 1 else UNGUARDED
             )
             own.unclean_epoch = max(own.unclean_epoch, own.guidance.unclean_epoch)
-            if partition.log is None and manager.log_manager.get_log(partition.topic_partition) is None:
+            log = partition.log or manager.log_manager.get_log(partition.topic_partition)
+            if log is None:
                 if state.is_new and state.leader_epoch == 0 and is_listed:
                     own.doubt = Doubt.NONE  # the partition has just been created
                 elif not is_listed:
                     own.doubt = Doubt.LOST
+            elif log.config.compact and not is_listed and manager.broker_id in state.adding_replicas:
+                own.doubt = max(own.doubt, Doubt.UNSURE)  # compaction has not waited for a log of an earlier assignment
             own.note_isr(is_listed=is_listed, leads=state.leader == manager.broker_id)
 
     def _leads(self, change: _Change) -> bool:

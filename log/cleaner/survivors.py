@@ -82,7 +82,10 @@ class RetentionRules:
             discard = outlived and not self._is_held(batch) and horizon is not None and horizon <= self.now_ms
         else:
             discard = self.transactions.on_data_batch(batch)
-        keep_empty = batch.has_producer_id and self._is_last_of_producer(batch)
+        if batch.has_producer_id:
+            keep_empty = self._is_last_of_producer(batch)
+        else:  # it stands for offsets that were given up, and may be the log's last batch
+            keep_empty = not batch.record_count and batch.last_offset >= self.removable_below
         if discard and not keep_empty:
             self.stats.messages_read += max(0, batch.record_count)
             return None

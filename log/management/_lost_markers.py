@@ -2,6 +2,8 @@
 
 Without one, a transaction would hold the last stable offset back for ever, or take the outcome of its producer's next.
 The transaction index tells which were aborted. If that is damaged too, they all count as aborted.
+
+Where the committed records end with lost offsets, an empty batch takes readers and followers to that end.
 """
 
 from __future__ import annotations
@@ -12,7 +14,16 @@ from odradek.log.partition._producer_replay import load_producers, producers_bef
 from odradek.log.partition._segment_check import SegmentCheck
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_state import ProducerStateEntry
-from odradek.log.records.batch import RecordBatch
+from odradek.log.records.batch import (
+    HEADER_SIZE,
+    NO_LEADER_EPOCH,
+    NO_PRODUCER_EPOCH,
+    NO_PRODUCER_ID,
+    NO_SEQUENCE,
+    NO_TIMESTAMP,
+    RecordBatch,
+    write_header,
+)
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, _marker_of, build_end_txn_marker
 
@@ -55,7 +66,7 @@ class _Outcomes:
                 self._markers.setdefault(batch.producer_id, []).append((batch.base_offset, found[0].control_type))
 
     def markers_in(self, lost: range, producers: Iterable[ProducerStateEntry]) -> list[RecordBatch]:
-        """`producers` are as before the lost offsets. Only an abort's offset is known."""
+        """And the empty batch. `producers` are as before the lost offsets. Only an abort's offset is known."""
         local, placed, unplaced = self._log.local, {}, []
         for entry in producers:
             if (first := entry.current_txn_first_offset) is None:
@@ -69,7 +80,10 @@ class _Outcomes:
         kind = ControlType.COMMIT if self._knows_aborts else ControlType.ABORT
         free = (offset for offset in reversed(lost) if offset not in placed)
         placed |= {offset: (entry, kind) for entry, offset in zip(unplaced, free, strict=False)}
-        return [self._marker(offset, *placed[offset]) for offset in sorted(placed)]
+        markers = [self._marker(offset, *placed[offset]) for offset in sorted(placed)]
+        if lost.stop >= self._log.high_watermark and lost[-1] not in placed:
+            markers.append(self._empty_batch(lost[-1]))
+        return markers
 
     def _lacks_marker(self, entry: ProducerStateEntry, lost: range) -> bool:
         """For a transaction that is not known to be aborted. A later commit serves it as well as its own."""
@@ -79,7 +93,6 @@ class _Outcomes:
         return not (self._knows_aborts and next(later, None) is ControlType.COMMIT)
 
     def _marker(self, offset: int, entry: ProducerStateEntry, kind: ControlType) -> RecordBatch:
-        epoch = self._log.leader_epoch_cache.epoch_at(offset)
         return RecordBatch(
             build_end_txn_marker(
                 entry.producer_id,
@@ -87,6 +100,29 @@ class _Outcomes:
                 EndTxnMarker(kind, max(0, entry.coordinator_epoch)),
                 entry.last_timestamp,
                 base_offset=offset,
-                partition_leader_epoch=-1 if epoch is None else epoch,
+                partition_leader_epoch=self._epoch_at(offset),
             )
         )
+
+    def _empty_batch(self, offset: int) -> RecordBatch:
+        header = bytearray(HEADER_SIZE)
+        write_header(
+            header,
+            0,
+            base_offset=offset,
+            size=HEADER_SIZE,
+            partition_leader_epoch=self._epoch_at(offset),
+            attributes=0,
+            last_offset_delta=0,
+            base_timestamp=NO_TIMESTAMP,
+            max_timestamp=NO_TIMESTAMP,
+            producer_id=NO_PRODUCER_ID,
+            producer_epoch=NO_PRODUCER_EPOCH,
+            base_sequence=NO_SEQUENCE,
+            record_count=0,
+        )
+        return RecordBatch(header)
+
+    def _epoch_at(self, offset: int) -> int:
+        epoch = self._log.leader_epoch_cache.epoch_at(offset)
+        return NO_LEADER_EPOCH if epoch is None else epoch

@@ -23,7 +23,7 @@ from itertools import pairwise
 from odradek.log.cleaner.output import new_cleaned_segment, write_batch
 from odradek.log.cleaner.swap import replace_segments
 from odradek.log.config import MAX_INT64
-from odradek.log.errors import CorruptRecordError, LogError
+from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files._batch_scan import intact_in
 from odradek.log.files._seals import UNKNOWN, Seal, unseal, write_seal
 from odradek.log.files.checkpoint import fsync_directory
@@ -120,6 +120,8 @@ class Splice:
             self._basis = log.directory, log.local.truncations
         self.offsets = range(first_base_offset, end_offset)
         self._new: list[LogSegment] = []
+        self._last_markers: dict[int, int] = {}
+        """Their offsets in the new segments, by producer."""
         self._check_unchanged()
         self._check_space(self.old)
 
@@ -183,6 +185,8 @@ class Splice:
             write_batch(target, batch, batch.view)
             if isinstance(batch, RecordBatch):
                 load_producers(producers, (batch,), target.txn_index)
+                if batch.is_control:
+                    self._last_markers[batch.producer_id] = batch.last_offset
         for segment in self._new:
             segment.become_inactive()
             segment.flush()
@@ -268,7 +272,14 @@ class Splice:
             rebuild_producer_state(log.producers, log.local.segments, log.log_start_offset, log.log_end_offset, now_ms)
             log.producers.on_high_watermark_updated(log.high_watermark)
         for segment in later:
-            scrub_segment(log, segment.base_offset)
+            scrub_segment(log, segment.base_offset, has_wrong_aborts=self._aborts_across_marker(segment))
+
+    def _aborts_across_marker(self, later: LogSegment) -> bool:
+        """Whether its index was made without a marker, so that an abort also covers the transaction before it."""
+        with suppress(CorruptIndexError, FileNotFoundError):  # the check notices these by itself
+            aborts = later.aborted_txns(0, MAX_INT64)[0]
+            return any(each.first_offset < self._last_markers.get(each.producer_id, -1) for each in aborts)
+        return False
 
     def _swap(self) -> None:
         log = self._log

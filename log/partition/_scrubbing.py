@@ -40,15 +40,20 @@ def inspect_segment(log: PartitionLog, base_offset: int) -> SegmentCheck | None:
     return _finish(_inspect(log, base_offset, None))
 
 
-def scrub_segment(log: PartitionLog, base_offset: int) -> SegmentCheck | None:
-    """Check the segment's files, rebuild the wrong indexes, and make the record of damage say what was found."""
-    return _finish(scrub_in_steps(log, base_offset))
+def scrub_segment(log: PartitionLog, base_offset: int, *, has_wrong_aborts: bool = False) -> SegmentCheck | None:
+    """Check the segment's files, rebuild the wrong indexes, and make the record of damage say what was found.
+
+    `has_wrong_aborts`: an earlier segment contradicts its transaction index, which has no seal.
+    """
+    return _finish(scrub_in_steps(log, base_offset, has_wrong_aborts=has_wrong_aborts))
 
 
-def scrub_in_steps(log: PartitionLog, base_offset: int, read_at: ReadAt | None = None) -> Steps:
+def scrub_in_steps(
+    log: PartitionLog, base_offset: int, read_at: ReadAt | None = None, *, has_wrong_aborts: bool = False
+) -> Steps:
     """`scrub_segment` with a pause after each batch."""
     state = _state(log, base_offset)
-    check = yield from _inspect(log, base_offset, read_at)
+    check = yield from _inspect(log, base_offset, read_at, has_wrong_aborts)
     if check is None or state.segment is None:
         if state.segment is None and log.damage:
             change_damage(log, lambda known: [each for each in known if each.segment != base_offset])
@@ -64,7 +69,7 @@ def scrub_in_steps(log: PartitionLog, base_offset: int, read_at: ReadAt | None =
                 log.roll()
         if not needs_roll:
             return check if _apply(log, state, check) else None
-    return (yield from scrub_in_steps(log, base_offset, read_at))
+    return (yield from scrub_in_steps(log, base_offset, read_at, has_wrong_aborts=has_wrong_aborts))
 
 
 def _finish(steps: Steps) -> SegmentCheck | None:
@@ -81,7 +86,7 @@ def _state(log: PartitionLog, base_offset: int) -> _State:
         return _State(log.local.segments.get(base_offset), log.local.truncations, log.directory, log.offline)
 
 
-def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None) -> Steps:
+def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None, has_wrong_aborts: bool = False) -> Steps:
     with log.lock:
         state = _state(log, base_offset)
         following = log.local.segments.higher(base_offset)
@@ -96,7 +101,7 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None) -> Ste
             None if following is None else read_seal(state.directory, base_offset),
             following is None,
             open_transactions_at(state.directory, log.local.segments, base_offset),
-            not state.segment.txn_index.is_unchanged,
+            has_wrong_aborts or not state.segment.txn_index.is_unchanged,
             log.leader_epoch_cache.epoch_at,
             log.config.index_interval_bytes,
         )

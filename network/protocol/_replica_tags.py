@@ -139,6 +139,8 @@ class Holding(Message, flexible=0):
     clean_offset: int = int64()
     """Compaction has removed what the records below this offset supersede or abort; -1 without a cleaner."""
     damage: list[Offsets] = array(Offsets)
+    is_readable: bool = boolean(default=True)
+    """False if it has no log, or its disk hangs."""
 
 
 class HeldPartition(Struct):

@@ -92,6 +92,8 @@ class Attempt:
             try:
                 self._repair_segment(base_offset, copies)
             except NoCopyError as error:
+                if log.config.compact:  # see `_check_intact_before`
+                    raise
                 failure = failure or error
         if failure is not None:
             raise failure
@@ -152,6 +154,8 @@ class Attempt:
             def kept() -> Iterable[Batch]:
                 return heapq.merge(intact_batches(splice.old[0], check), _spooled(spool), key=attrgetter("last_offset"))
 
+            if log.config.compact:
+                self._check_intact_before(base_offset)
             del self._checks[key]
             batches = with_lost_markers(log, check, lost, kept) if lost else kept()
             splice.run(batches, self._swapping(), is_mixed=log.config.compact)
@@ -162,6 +166,14 @@ class Attempt:
         self.given_up += lost
         for offsets in lost:
             logger.error("%s: gave up the offsets %d to %d", log.topic_partition, offsets.start, offsets.stop - 1)
+
+    def _check_intact_before(self, base_offset: int) -> None:
+        """The new transaction index comes from a replay of these segments, which must not pass over a batch."""
+        log = self._log
+        for segment in log.local.segments.between(0, base_offset):
+            scrub_segment(log, segment.base_offset)
+        if earlier := [each for each in damage_of(log) if each.segment < base_offset]:
+            raise NoCopyError(f"the damage at {earlier[0]} has to be repaired first")
 
     @contextmanager
     def _swapping(self) -> Iterator[None]:

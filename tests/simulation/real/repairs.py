@@ -12,6 +12,11 @@ from odradek.log.partition._damage import Damage, damage_of, report_damage
 from odradek.log.records.record import iter_records
 from odradek.network.protocol._replica_tags import MARK, GivenUp, GiveUp, HeldBack, carried, tags_of
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    ReassignablePartition,
+    ReassignableTopic,
+)
 from odradek.network.protocol.messages.delete_records import DeleteRecordsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from tests.simulation.invariants import Invariant, InvariantBroken
@@ -110,6 +115,27 @@ def an_older_disk_revives_no_key(site):
     site.check_all()
 
 
+def _reassign(site, tp, replicas):
+    wanted = ReassignableTopic(name=tp.topic, partitions=[ReassignablePartition(replicas=replicas)])
+    request = AlterPartitionReassignmentsRequest(topics=[wanted], timeout_ms=3_000)
+    assert site.ask(1, request, 0).responses[0].partitions[0].error_code == 0
+
+
+@script
+def a_replica_that_is_added_again_revives_no_key(site):
+    """It was removed while its broker was down, so it still has its log."""
+    _begin_with_keys_that_will_go(site)
+    site.cluster.runtime.run_for(600)
+    site.stop(3)
+    _reassign(site, TABLE, [1, 2])
+    _remove_the_keys(site)
+    site.compact()
+    assert b"deleted" not in _stored_keys(site, 1)
+    site.start(3)
+    _reassign(site, TABLE, [1, 2, 3])
+    site.check_all()
+
+
 @script
 def a_cleaner_checkpoint_that_is_too_high_revives_no_key(site):
     _begin_with_keys_that_will_go(site)
@@ -203,6 +229,48 @@ def three_compacted_replicas_are_damaged_in_different_places(site):
     for number, offset in zip(BROKERS, common[:: len(common) // 3], strict=False):
         site.flip(number, TABLE, offset)
     site.check_all()
+
+
+def _damage_a_commit_and_the_abort_after_it(site, *, is_commit_found):
+    """On broker 1, while the others have damage elsewhere. At first, only the abort can be fetched."""
+    site.begin()
+    for number, commit in enumerate((True, False, True, True, True)):  # a segment each
+        site.send(0, TABLE, (b"key %d" % number, site.rng.randbytes(300)))
+        if not number:
+            _pause_cleaning(site, *BROKERS)
+        site.end(0, commit)
+    site.cluster.runtime.run_for(2_500)
+    assert site.log(1, TABLE).local.segments.get(2) is not None
+    fetch, available = Peers._fetch, {3}
+
+    def fetch_available(peers, connection, partition, broker, offset, max_bytes):
+        if offset not in available:
+            raise ConnectionError
+        return fetch(peers, connection, partition, broker, offset, max_bytes)
+
+    site.patch(Peers, "_fetch", fetch_available)
+    for number, offset in ((2, 4), (3, 6), (1, 1), (1, 3)):
+        site.flip(number, TABLE, offset)
+        if offset != 1 or is_commit_found:
+            site.cluster.brokers[number].server.log_manager.scrubber.suspect(TABLE, offset)
+    site.cluster.runtime.run_for(500)
+    available.add(1)
+    _scrub(site, TABLE, 1)
+    site.cluster.runtime.run_for(200)
+    site.wait(lambda: not damage_of(site.log(1, TABLE)), Invariant.REPAIR)
+    site.check_reads(1)
+    site.patch(Peers, "_fetch", fetch)
+    site.check_all()
+
+
+@script
+def a_repair_after_a_damaged_commit_hides_no_record(site):
+    _damage_a_commit_and_the_abort_after_it(site, is_commit_found=True)
+
+
+@script
+def a_repair_after_a_commit_with_unknown_damage_hides_no_record(site):
+    _damage_a_commit_and_the_abort_after_it(site, is_commit_found=False)
 
 
 @script
@@ -346,6 +414,25 @@ def producers_are_rebuilt_with_the_repaired_batches(site):
     site.check_all()
 
 
+@script
+def an_abort_that_was_indexed_without_the_commit_before_it_hides_no_record(site):
+    """The start replays the producers over a damaged commit, so that transaction seems to last until the abort."""
+    site.begin()
+    for writer in range(2):
+        site.send(writer, EVENTS, (None, site.rng.randbytes(300)))
+        site.end(writer)
+    site.cluster.runtime.run_for(600)
+    site.stop(3)
+    site.flip(3, EVENTS, 1)
+    _forget(site, 3, EVENTS, "*.snapshot")
+    with _no_copies(site):
+        site.start(3)
+        site.send(0, EVENTS, (None, b"aborted"))
+        site.end(0, commit=False)
+        site.wait(lambda: site.log(3).log_end_offset == 6)
+    site.check_all([3])
+
+
 def _lose_a_segment_of_an_earlier_release(site, *numbers):
     _begin(site)
     site.stop(3, 2, 1)
@@ -463,10 +550,10 @@ def a_repair_survives_a_crash_before_the_swap(site):
 # -- without a good copy -----------------------------------------------------------------------------------------------
 
 
-def _give_up(site, *, is_forced=False):
-    asked = GiveUp(topic=EVENTS.topic, is_forced=is_forced)
-    site.wait(lambda: site.cluster.state_of(EVENTS).leader > 0)
-    response = site.ask(site.cluster.state_of(EVENTS).leader, DeleteRecordsRequest(unknown_tags=tags_of(asked)), 2)
+def _give_up(site, tp=EVENTS, *, is_forced=False):
+    asked = GiveUp(topic=tp.topic, is_forced=is_forced)
+    site.wait(lambda: site.cluster.state_of(tp).leader > 0)
+    response = site.ask(site.cluster.state_of(tp).leader, DeleteRecordsRequest(unknown_tags=tags_of(asked)), 2)
     outcome = carried(response, GivenUp)
     return ErrorCode.of(outcome.error_code), [range(each.start, each.end) for each in outcome.offsets]
 
@@ -494,6 +581,42 @@ def a_leader_does_not_resign_for_a_replica_with_the_same_damage_whose_disk_hangs
     site.cluster.runtime.run_for(1_000)
     if site.cluster.state_of(EVENTS).leader_epoch != before.leader_epoch:
         raise InvariantBroken(Invariant.GOOD_REPLICAS_LEAD, "the leader has resigned")
+
+
+@script
+def a_leader_does_not_resign_for_an_intact_replica_whose_disk_hangs(site):
+    _begin(site, 2)
+    for follower in (2, 3):
+        site.patch(site.log(follower).env.disks, "responds", lambda directory: False)
+    site.flip(1, EVENTS, 0)
+    _scrub(site, EVENTS, 1)
+    site.cluster.runtime.run_for(1_000)
+    if site.cluster.state_of(EVENTS).leader_epoch:
+        raise InvariantBroken(Invariant.GOOD_REPLICAS_LEAD, "the leader has resigned")
+
+
+@script
+def the_last_batch_can_be_given_up(site):
+    """No record follows it: the coordinator takes none until it has read its log to the end."""
+    site.begin()
+    site.send(0, EVENTS, (None, site.value()))
+    site.end(0)
+    for group in ("kept", "kept", "lost"):
+        site.commit(group)
+    site.ask(1, wire.produce_request(EVENTS.topic, wire.batch([b"lost"] * 3)), 9)
+    site.cluster.runtime.run_for(600)
+    for tp, count in ((EVENTS, 3), (OFFSETS, 1)):
+        end = site.log(1, tp).log_end_offset
+        for number in BROKERS:
+            site.flip(number, tp, end - 1)
+        _scrub(site, tp, *BROKERS)
+        site.cluster.runtime.run_for(500)
+        assert _give_up(site, tp) == (ErrorCode.NONE, [range(end - count, end)])
+    del site.offsets["lost"]
+    site.wait_repaired(BROKERS)
+    site.cluster.runtime.run_for(1_200)  # for a cleaning
+    site.stop(site.cluster.state_of(OFFSETS).leader)
+    site.check_offsets()
 
 
 @script
