@@ -93,6 +93,7 @@ nav:
       - Container image: operations/image.md
       - Embedded ZooKeeper: operations/zookeeper.md
       - Storage recovery: operations/storage-recovery.md
+      - A disk that hangs: operations/hung-disks.md
       - Tiered storage: operations/tiered-storage.md
       - Recovering tiered topics: operations/tiered-recovery.md
       - Runbooks:
@@ -100,7 +101,6 @@ nav:
           - Rolling restart and upgrade: operations/rolling-restart.md
           - Upgrading: operations/upgrading.md
           - Replacing a broker or its data: operations/replacing-a-broker.md
-          - A disk that hangs: operations/hung-disks.md
           - Replacing a disk: operations/replacing-a-disk.md
           - Adding and removing brokers: operations/growing-and-shrinking.md
           - Reassigning partitions: operations/moving-partitions.md
