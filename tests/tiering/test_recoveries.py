@@ -272,8 +272,8 @@ def test_all_disks_are_lost_and_the_backup_of_zookeeper_is_three_elections_old(s
     eventually(lambda: it.health().code == 0, lambda: it.health().out)
 
 
-@pytest.mark.parametrize("writes", [False, True], ids=["it only starts", "it takes writes"])
-def test_a_rehearsal_starts_an_old_copy_of_the_cluster_on_the_same_store(site, zookeeper, tmp_path, writes):
+@pytest.mark.parametrize("fills", [0, 1, 3], ids=["it only starts", "it takes writes", "it passes the original"])
+def test_a_rehearsal_starts_an_old_copy_of_the_cluster_on_the_same_store(site, zookeeper, tmp_path, fills):
     it = site().create().fill()
     it.first.stop()
     cluster = Cluster(["odradek"], tmp_path / "copy", f"{zookeeper}/{tmp_path.name}", folder_settings(it.store))
@@ -286,14 +286,23 @@ def test_a_rehearsal_starts_an_old_copy_of_the_cluster_on_the_same_store(site, z
     try:
         cluster.start()
         eventually(lambda: wire.list_offset(copy.first, TOPIC, -1).offset == len(copy.values), copy.first.log_tail)
-        if writes:
+        for _ in range(fills):
             copy.fill()
     finally:
         cluster.kill()
-    it.fill(is_tiered=not writes)
+    # One batch closes the original's segment, so that its log has a known end when it looks at the store.
+    values = [b"original-%d" % number for number in range(60)]
+    values[0] = values[0].ljust(12_000)
+    assert wire.produce(it.first, TOPIC, wire.batch(values)).error_code == 0
+    it.values += values
+    if fills:
+        it.advice("displace")
+    if len(copy.values) > len(it.values):
+        assert wire.produce(it.first, TOPIC, wire.batch([b"refused"])).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    else:
+        assert it.fill(is_tiered=not fills).stored() == it.values
     assert it.keeps(data)
-    assert it.stored() == it.values
-    if writes:
+    if fills:
         it.follow_advice("displace", "--force")
         assert it.fill().stored() == it.values
         assert any("/displaced-" in key for key in it.data())
