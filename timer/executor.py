@@ -2,6 +2,7 @@
 
 import logging
 import queue
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -49,6 +50,7 @@ class ThreadExecutor:
         self._unfinished = 0
         self._closed = False
         self._spares = Spares()
+        self._places: set[object] = set()
         self._queue: queue.SimpleQueue[Work | None] = queue.SimpleQueue()
 
     def submit(self, work: Work, /) -> None:
@@ -79,15 +81,23 @@ class ThreadExecutor:
             self._workers._crews[self] = self._relieve
 
     def _relieve(self, hold: Hold | None) -> None:
-        spares = self._spares
-        needed = spares.needed(self._limit, is_slow=hold is not None, has_waiting=not self._queue.empty())
-        if needed == spares.count:
+        spares, is_slow = self._spares, hold is not None
+        has_waiting = is_slow and not self._queue.empty()
+        needed = spares.needed(self._limit, is_slow=is_slow, has_waiting=has_waiting)
+        earlier, self._places = self._places, self._places_now() if has_waiting else set()
+        # Long work is not stuck, and more threads for it would take the interpreter from those that serve requests.
+        if needed == spares.count or len(self._places - earlier) >= self._limit:
             return
         if hold is not None and spares.count:
             hold([thread.thread_id for thread in self._threads[:]])
         with self._lock:
             spares.count = needed
             self._adjust()
+
+    def _places_now(self) -> set[object]:
+        """Each thread with the instruction that it is at."""
+        ids = {thread.thread_id for thread in self._threads[:]}
+        return {(id_, frame.f_code, frame.f_lasti) for id_, frame in sys._current_frames().items() if id_ in ids}
 
     def _adjust(self) -> None:
         if self._closed:

@@ -63,6 +63,7 @@ PRIVATE = {
     "network/protocol/errors.py: member._value_",  # how `enum` wants a member with attributes to be made
     "broker/server.py: os._exit",
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
+    "timer/executor.py: sys._current_frames",
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session

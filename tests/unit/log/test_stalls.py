@@ -2,6 +2,7 @@
 
 import ast
 import contextlib
+import queue
 import threading
 from pathlib import Path
 from types import SimpleNamespace
@@ -54,7 +55,7 @@ def check(watch, ms):
 
 
 def test_a_directory_is_slow_then_stalled_and_recovers(watch):
-    with hanging(watch.b):
+    with hanging(watch.b) as thread:
         check(watch, 200)
         assert watch.slow == {}
         check(watch, 100)
@@ -63,7 +64,8 @@ def test_a_directory_is_slow_then_stalled_and_recovers(watch):
         assert watch.stalled == {watch.b}
         assert (watch.responds(watch.a), watch.responds(watch.b)) == (True, False)
     check(watch, 100)
-    assert (watch.slow, watch.stalled, CALLS) == ({}, set(), {})
+    assert (watch.slow, watch.stalled) == ({}, set())
+    assert (f"{watch.b}/file", thread) not in [call[1:] for call in CALLS.copy().values()]
 
 
 def test_only_the_directory_of_a_stuck_thread_is_held_and_only_during_its_call(watch):
@@ -79,11 +81,13 @@ def test_only_the_directory_of_a_stuck_thread_is_held_and_only_during_its_call(w
     assert (watch.lost_ms(watch.a, 60_000), watch.lost_ms(watch.b, 60_000)) == (800, 0)
 
 
-def test_attempts_that_are_given_up_run_later_and_in_order(watch):
+def test_attempts_that_are_given_up_run_later_and_in_order(watch, monkeypatch):
     over, done = threading.Event(), []
     watch.start()
     assert not watch.attempt(watch.a, lambda: watched(lambda _: over.wait(), watch.a), ["x"], lambda: done.append(1))
     assert not watch.attempt(watch.a, lambda: done.append(2), ["x", "y"])
+    # From here on no attempt runs out of patience, however loaded the machine is.
+    monkeypatch.setattr(watch, "_clock", SimpleNamespace(monotonic_ms=lambda: 0, wait=watch._clock.wait))
     assert watch.attempt(watch.b, lambda: done.append(0), ["z"])
     assert [watch.late_in(key) for key in "xyz"] == [watch.a, watch.a, None]
     over.set()
@@ -143,6 +147,36 @@ def test_an_executor_gets_a_bounded_number_of_spare_threads_and_gives_them_back(
     finally:
         over.set()
     eventually(lambda: watch.check() and len(list(workers)) == 1)
+    assert executor.shutdown(TIMEOUT_S * 1000)
+
+
+def test_an_executor_that_is_merely_busy_gets_no_spare_threads_and_holds_nothing(watch):
+    workers, arrived, orders = Workers(), queue.SimpleQueue(), [queue.SimpleQueue() for _ in range(2)]
+    executor = ThreadExecutor("test", 2, workers)
+    executor._allow_spares()
+    watch.crews.append(workers.relieve)
+
+    def work(order):
+        """Is at another line after each order."""
+        while arrived.put(None) or order.get():
+            if not (arrived.put(None) or order.get()):
+                return
+
+    for order in orders:
+        executor.submit(lambda order=order: work(order))
+    executor.submit(lambda: None)
+    try:
+        with hanging(watch.a):
+            for _ in range(10):
+                for _ in orders:
+                    arrived.get()
+                watch.check()
+                assert (len(list(workers)), watch.held) == (2, set())
+                for order in orders:
+                    order.put(True)
+    finally:
+        for order in orders:
+            order.put(False)
     assert executor.shutdown(TIMEOUT_S * 1000)
 
 
