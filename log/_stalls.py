@@ -78,6 +78,8 @@ class DiskWatch:
         self.stalled: frozenset[str] = frozenset()
         self.is_holding = False
         """Whether a directory is held or an attempt is late: all that the healthy path looks at."""
+        self.slow_checks = 0
+        """How many checks have found a directory slow. Work that sees this change may have waited for a disk."""
         self.has_several = False
         """Whether more than one directory is watched."""
         self.crews: list[Crew] = []
@@ -117,6 +119,7 @@ class DiskWatch:
         with self._changed:
             self._age_calls()
             self._publish()
+            self.slow_checks += bool(self.slow)
             self._changed.notify_all()
         for crew in self.crews:
             crew(self.hold if self.slow else None)

@@ -53,6 +53,7 @@ def handle(call: Call[AddPartitionsToTxnRequest]) -> AddPartitionsToTxnResponse 
         return _handle_client(call)
     broker = call.broker
     require(call, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
+    call.connection.patience_ms = broker.config.get_int("request.timeout.ms")
     transactions = call.request.transactions
     if not transactions:
         return AddPartitionsToTxnResponse()

@@ -70,9 +70,15 @@ def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None
             call.respond(WriteTxnMarkersResponse(markers=_results(zip(markers, results, strict=True))))
 
     writes = [_write_of(call, marker, partial(finish, index)) for index, marker in enumerate(markers)]
-    timeout_ms = broker.config.get_int("request.timeout.ms")
+    timeout_ms = call.connection.patience_ms = broker.config.get_int("request.timeout.ms")
+    # A coordinator that has lost its connection repeats the markers. Ours might then end the next transaction.
     broker.replica_manager.appender._append_writes(
-        timeout_ms, ALL_REPLICAS, writes, AppendOrigin.COORDINATOR, allows_internal=True
+        timeout_ms,
+        ALL_REPLICAS,
+        writes,
+        AppendOrigin.COORDINATOR,
+        allows_internal=True,
+        is_given_up=lambda: call.is_gone,
     )
     return None
 

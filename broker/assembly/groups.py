@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from odradek.broker.assembly._topic_registry import ZooKeeperTopics
 from odradek.broker.coordinator.internal_topic import InternalTopic
+from odradek.broker.groups.base import Group
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
@@ -55,5 +58,14 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
     )
     held_in = broker.replica_manager.partitions._held_in
     coordinator._is_held = lambda partition: held_in(TopicPartition(OFFSETS_TOPIC, partition)) is not None
+    coordinator.admin._is_stuck = partial(_is_stuck, broker, coordinator)
     coordinator.startup()
     return coordinator
+
+
+def _is_stuck(broker: BrokerContext, coordinator: GroupCoordinator, group: Group) -> bool:
+    """A held directory spares the wait for each lock, of which one write may keep many."""
+    disks = broker.replica_manager._disks
+    if disks.is_holding and coordinator._is_held(coordinator.partition_for(group.group_id)):
+        return True
+    return not disks.is_free(group.lock)

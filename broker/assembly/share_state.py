@@ -72,6 +72,10 @@ class ShareState:
             broker.clock,
             broker.metrics,
         )
+        partitions = broker.replica_manager.partitions
+        self.coordinator._is_held = lambda number: (
+            partitions._disks.is_holding and partitions._held_in(TopicPartition(SHARE_TOPIC, number)) is not None
+        )
         self.persister = RoutingPersister(
             local_broker_id(broker),
             self.coordinator,

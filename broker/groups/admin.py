@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextlib import nullcontext
 
-from odradek.broker.groups.base import GroupBase, GroupOverview
+from odradek.broker.groups.base import Group, GroupBase, GroupOverview
 from odradek.broker.groups.classic.describe import NO_GROUP, GroupDescription, describe
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
@@ -18,6 +19,8 @@ class GroupAdmin:
     def __init__(self, owned: GroupMetadataManager, removal: OffsetRemoval) -> None:
         self._owned = owned
         self._removal = removal
+        self._is_stuck: Callable[[Group], bool] = lambda group: False
+        """Whether a write that hangs may keep the group's lock."""
 
     def list_groups(
         self, states: Iterable[str] = (), types: Iterable[str] = ()
@@ -33,7 +36,7 @@ class GroupAdmin:
         wanted_types = {type_.lower() for type_ in types}
         found = []
         for group in self._owned.all_groups():
-            with group.lock:
+            with nullcontext() if self._is_stuck(group) else group.lock:  # lock-free: an overview reads single values
                 # It may have changed its protocol since; the successor has the same lock.
                 current = self._owned.find(group.group_id) if group.is_replaced else group
                 if current is None:

@@ -75,10 +75,8 @@ class StalledReplicas:
         for directory in stalled:
             found.update(cast("list[TopicPartition]", disks.late_keys(directory)))
         leaving = sorted(filter(self._can_leave, found))
-        for tp in leaving:
-            if (partition := self._partitions.get(tp)) is not None:
-                partition._resignations += 1
         if leaving:
+            self._partitions._resign(leaving)
             if not self._has_logged:
                 logger.warning("leaving the ISR of %s in a stalled log directory", counted(len(leaving), "partition"))
             self._has_logged = True

@@ -126,7 +126,7 @@ class RoleChanges:
                 if manager._disks.attempt(directory, work, keys, partial(self._finish_late, part)):
                     applied.append(part)
                 else:
-                    self._fence(tp for _, tp, state in states if state.leader != manager.broker_id)
+                    manager.partitions._resign(tp for _, tp, state in states if state.leader != manager.broker_id)
         for part in applied:
             self._finish(part)
             errors.update(part.errors)
@@ -188,12 +188,6 @@ class RoleChanges:
         self._finish(part)
         if (part.reports.replicas or part.reports.epochs) and self._manager._reporter is not None:
             self._manager._reporter.forward(part.reports)
-
-    def _fence(self, partitions: Iterable[TopicPartition]) -> None:
-        """This broker leads them no more, though their directory has yet to tell them."""
-        for tp in partitions:
-            if (partition := self._manager.partitions.get(tp)) is not None:
-                partition._resignations += 1
 
     def _take_guidance(self, partition: Partition, state: LeaderAndIsrPartitionState, takes_reports: bool) -> None:
         """Also in a leader epoch that is known: another controller may be telling it."""
@@ -378,7 +372,7 @@ class RoleChanges:
                 if manager._disks.attempt(directory, partial(self._stop_all, states, found, on_stopped), keys):
                     errors.update(found)
                 else:
-                    self._fence(keys)
+                    manager.partitions._resign(keys)
             return StopReplicaResponse(
                 error_code=ErrorCode.NONE,
                 partition_errors=[

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -71,9 +71,20 @@ class LeaderAppender:
         return run.settle() >= 0, run.log_start_offset
 
     def _append_writes(
-        self, timeout_ms: int, required_acks: int, writes: Sequence[_Write], origin: AppendOrigin, allows_internal: bool
+        self,
+        timeout_ms: int,
+        required_acks: int,
+        writes: Sequence[_Write],
+        origin: AppendOrigin,
+        allows_internal: bool,
+        is_given_up: Callable[[], bool] | None = None,
     ) -> None:
-        """Append with one run for each partition, and acknowledge each write. A sender is its place in `writes`."""
+        """Append with one run for each partition, and acknowledge each write. A sender is its place in `writes`.
+
+        `is_given_up` is asked after a disk has been slow; if so, the remaining partitions are not written.
+        """
+        disks = self._partitions._disks
+        slow_checks = disks.slow_checks
         sent: dict[TopicPartition, dict[int, Any]] = {}
         for number, write in enumerate(writes):
             for tp, records in write.entries.items():
@@ -83,7 +94,10 @@ class LeaderAppender:
         results: list[dict[TopicPartition, PartitionAppendResult]] = [{} for _ in writes]
         are_replicated = True
         for tp, batches in sent.items():
-            if (refusal := refusal_of(tp.topic, required_acks, allows_internal)) is not None:
+            refusal = refusal_of(tp.topic, required_acks, allows_internal)
+            if disks.slow_checks != slow_checks and is_given_up is not None and is_given_up():
+                refusal = ErrorCode.REQUEST_TIMED_OUT
+            if refusal is not None:
                 for number, records in batches.items():
                     results[number][tp] = self.refuse(tp, refusal, len(records))
                 continue
@@ -116,14 +130,10 @@ class LeaderAppender:
         """Append checked batches. Returns whether those that were written are replicated already."""
         try:
             partition = partition or self._partitions.get_or_raise(tp)
-            resignations = partition._resignations
             if self._partitions._disks.is_holding:
                 self._partitions._refuse_held(tp, run.origin)
             moved = partition._append_run(run)
             is_replicated = moved and partition.has_enough_replicas(run.end_offset) == _REPLICATED
-            # A late write is never acknowledged. A coordinator's waits for the replicas, which have a new leader.
-            if partition._resignations != resignations and run.origin is AppendOrigin.CLIENT:
-                raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         except Exception as error:
             run.fail(error)
             moved = is_replicated = False

@@ -47,7 +47,7 @@ class Partition:
         "_completeness",
         "_is_withheld",
         "_key",
-        "_resignations",
+        "_resigned_at",
         "adding_replicas",
         "assignment",
         "controller_epoch",
@@ -86,9 +86,8 @@ class Partition:
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
         self._completeness = Completeness()
-        self._resignations = 0
-        """Raised, without the lock, when its leadership may move while its disk is stuck. An append that was under way
-        then must not be acknowledged."""
+        self._resigned_at = 0
+        """The number of its last resignation; see `Partitions._resign`. Set without the lock."""
         self._is_withheld = False  # a leader that refuses requests, because the remote store may be ahead of it
 
     # ------------------------------------------------------------------ facts about it

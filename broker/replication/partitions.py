@@ -9,7 +9,7 @@ not respond are made later, in order, without the lock.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from odradek.broker.replication.partition import Partition
@@ -43,6 +43,7 @@ class Partitions:
         self._counting = threading.Lock()  # the threads of two log directories may change slots together
         self._disks = DiskWatch(SystemClock())
         """Replaced by that of the logs."""
+        self._resignations = 0
 
     def put(self, tp: TopicPartition, slot: Partition | OfflineSlot) -> None:
         """Make or replace a slot. Call under the state change lock."""
@@ -64,6 +65,14 @@ class Partitions:
                 else:
                     del self._of_topic[tp.topic]
         return slot
+
+    def _resign(self, leaving: Iterable[TopicPartition]) -> None:
+        """Their leadership may move while a disk is stuck. Appends that are under way must not be acknowledged."""
+        with self._counting:
+            for tp in leaving:
+                if (partition := self.get(tp)) is not None:
+                    partition._resigned_at = self._resignations + 1
+            self._resignations += 1
 
     def _held_in(self, tp: TopicPartition) -> str | None:
         """The log directory that keeps the partition from being served: it is held, or owes it a change of role."""

@@ -80,7 +80,11 @@ _NAMED: Final[dict[int, Named]] = {
     **dict.fromkeys((ApiKey.HEARTBEAT, ApiKey.JOIN_GROUP, ApiKey.LEAVE_GROUP, ApiKey.OFFSET_FETCH), _of_group),
     **dict.fromkeys((ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.SHARE_GROUP_HEARTBEAT, ApiKey.OFFSET_DELETE), _of_group),
     ApiKey.DESCRIBE_GROUPS: lambda call: _of_groups(call, call.request.groups),
+    ApiKey.DELETE_GROUPS: lambda call: _of_groups(call, call.request.groups_names),
     ApiKey.CONSUMER_GROUP_DESCRIBE: lambda call: _of_groups(call, call.request.group_ids),
+    ApiKey.SHARE_GROUP_DESCRIBE: lambda call: _of_groups(call, call.request.group_ids),
+    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: lambda call: _of_groups(call, [each.group_id for each in call.request.groups]),
+    **dict.fromkeys((ApiKey.ALTER_SHARE_GROUP_OFFSETS, ApiKey.DELETE_SHARE_GROUP_OFFSETS), _of_group),
     **dict.fromkeys((ApiKey.INIT_PRODUCER_ID, ApiKey.ADD_PARTITIONS_TO_TXN), _of_transaction),
     **dict.fromkeys((ApiKey.ADD_OFFSETS_TO_TXN, ApiKey.END_TXN), _of_transaction),
 }

@@ -13,6 +13,7 @@ import logging
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Protocol
 
 from odradek.broker.transactions.broker_workers import BrokerWorkers
@@ -127,6 +128,7 @@ class MarkerManager:
         self._unfinished: list[PendingMarkers] = []
         self._pending: dict[int, set[PendingMarkers]] = {}
         self._task: ScheduledTask | None = None
+        self._has_several_disks: Callable[[], bool] = lambda: False
         metrics.gauge(_GROUP, _TYPE, "UnknownDestinationQueueSize", self._without_leader)
         metrics.gauge(_GROUP, _TYPE, "LogAppendRetryQueueSize", lambda: len(self._unfinished))
 
@@ -267,6 +269,13 @@ class MarkerManager:
             self._finish(pending)
 
     def _finish(self, pending: PendingMarkers) -> None:
+        """The write may hang, and this thread may serve the transactions of other log directories too."""
+        if self._has_several_disks():
+            self._scheduler.schedule_once("complete-transaction", partial(self._store_completion, pending))
+        else:
+            self._store_completion(pending)
+
+    def _store_completion(self, pending: PendingMarkers) -> None:
         def stored(error: ErrorCode) -> None:
             if error is ErrorCode.COORDINATOR_NOT_AVAILABLE:
                 with self._lock:

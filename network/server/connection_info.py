@@ -70,8 +70,8 @@ class ConnectionInfo:
         self.on_close: Callable[[str], None] | None = None
         """Called with `id` when the connection has closed, on the processor's thread; must not block."""
         self.patience_ms: int | None = None
-        """Set for a follower: how long its fetch may wait. If a disk keeps the response for longer, the connection is
-        closed, so that the follower can go on with the partitions of the other disks."""
+        """Set for a broker whose requests serve many partitions: how long one may wait. If a disk keeps the response,
+        the connection is closed, so that the broker can go on with the partitions of the other disks."""
         self.repeated: dict[int, Any] = {}
         """By API key: what a group handler keeps of this connection's last request, to recognize the next one."""
         self.token_authenticated = False

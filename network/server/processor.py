@@ -52,7 +52,7 @@ _CHECKS_IF_SLOW, _CHECKS = 2, 7
 """For how many checks of the disks the loop may be away with the same work, with and without a slow disk."""
 _MS = 1_000_000
 _ABANDONED_MS, _OVERDUE_MS, _COLD_MS = 150, 500, 1_000
-"""By how much a follower's fetch may outlast its wait, with and without a replaced thread; and a cold read's limit."""
+"""By how much a broker's request may outlast its wait, with and without a replaced thread; and a cold read's limit."""
 
 
 class Processor:
@@ -244,7 +244,7 @@ class Processor:
             logger.info("%s is stuck; another thread has taken over", successor.name)
         if hold is not None:
             with suppress(RuntimeError):  # the loop is closed
-                self._loop.call_soon_threadsafe(self._release_followers, hold)
+                self._loop.call_soon_threadsafe(self._release_brokers, hold)
 
     def _take_over(self, taken_along: object) -> None:
         if isinstance(taken_along, ServerConnection):
@@ -255,8 +255,8 @@ class Processor:
             logger.exception("%s cannot finish the turn of its predecessor", self._thread.name)
         self._wake_up.wake()  # the predecessor may have been delivering responses
 
-    def _release_followers(self, hold: Hold) -> None:
-        """Close the connections of followers whose fetch is stuck."""
+    def _release_brokers(self, hold: Hold) -> None:
+        """Close the connections of followers and coordinators whose request is stuck."""
         now = self._clock.monotonic_ns()
         for connection in [each for each in self._table if each.info.patience_ms is not None]:
             request, patience_ms = connection.request, connection.info.patience_ms or 0
@@ -270,7 +270,7 @@ class Processor:
                 is_stuck = connection.is_lent
             if is_stuck:
                 hold(())
-                self._table.close(connection, "closed: a log directory does not respond to its fetch")
+                self._table.close(connection, "closed: a log directory does not respond to its request")
 
     # -- the loop ------------------------------------------------------------------------------------------------
 

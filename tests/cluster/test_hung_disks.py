@@ -12,20 +12,29 @@ from urllib.request import urlopen
 
 import pytest
 
-from odradek.broker.internal_topic_names import SHARE_TOPIC
+from odradek.broker.internal_topic_names import SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.broker.requests._stall_gate import MAX_WAITING_BYTES
 from odradek.broker.share.persister import ShareKey
 from odradek.broker.share.state.keys import _partition
 from odradek.dev.processes import free_ports
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnTopic,
+    AddPartitionsToTxnTransaction,
+)
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.network.protocol.messages.end_txn import EndTxnRequest
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.heartbeat import HeartbeatRequest
+from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from odradek.network.protocol.messages.leave_group import LeaveGroupRequest
+from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -34,6 +43,12 @@ from odradek.network.protocol.messages.offset_commit import (
 )
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
 from odradek.network.protocol.messages.sync_group import SyncGroupRequest
+from odradek.network.protocol.messages.write_txn_markers import (
+    WritableTxnMarker,
+    WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
+)
+from odradek.timer._relief import MAX_SPARES
 from tests.support import wire
 from tests.support.cluster import HOST, Cluster
 from tests.support.commands import run
@@ -53,8 +68,8 @@ SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
     "group.min.session.timeout.ms": str(SESSION_MS),
     "replica.lag.time.max.ms": "3000",
-    "odradek.disk.stall.timeout.ms": str(STALL_MS),
 }
+STALLED_SOON = {"odradek.disk.stall.timeout.ms": str(STALL_MS)}
 NEVER_STALLED = {"odradek.disk.stall.timeout.ms": "600000"}
 
 
@@ -62,7 +77,7 @@ class Site(Cluster):
     """Broker 0 is the controller. The first log directory of `victim` is the `disk`."""
 
     def __init__(self, directory, zookeeper, brokers, victim, directories, settings):
-        own = {"odradek.http.port": str(free_ports(1)[0])}
+        own = STALLED_SOON | settings | {"odradek.http.port": str(free_ports(1)[0])}
         super().__init__(["odradek"] * brokers, directory, zookeeper, SETTINGS | settings, {victim: own})
         self.victim = self.brokers[victim]
         self.disk = FailingDisk(self.victim.data, self.victim.environment)
@@ -236,7 +251,7 @@ def test_requests_of_the_same_turn_are_served_and_those_that_wait_keep_their_ord
 
     cluster.disk.recover()
     assert not any(outcome(connection).error_code for connection in [*waiting * 3, *late])
-    stored = values(broker, slow)
+    stored = eventually(lambda: values(broker, slow), "the records")  # a really slow disk may be held again
     assert len(stored) == 1 + 180 + 100
     for number in range(60):
         assert [each for each in stored if each.startswith(b"%d " % number)] == [
@@ -286,6 +301,96 @@ def test_a_group_that_hangs_does_not_stop_the_removal_of_other_groups_offsets(si
     while topics:
         connection.call(DeleteTopicsRequest(topic_names=[topics.pop()], timeout_ms=30_000), 3)
         eventually(lambda: [each.name for each in connection.call(asked, 5).topics] == topics, "the removal")
+
+
+def test_requests_about_all_groups_keep_no_thread_behind_a_group_that_hangs(site):
+    cluster = site(settings=NEVER_STALLED)
+    broker, topic, member = cluster.victim, cluster.topic_in(1), Member(cluster)
+    cluster.disk.hang()
+    member.commit(cluster.connect(), topic)
+    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a held directory")
+    assert [each.group_id for each in wire.call(broker, ListGroupsRequest(), 4).groups] == [member.group]
+    (deleted,) = wire.call(broker, DeleteGroupsRequest(groups_names=[member.group]), 2).results
+    assert deleted.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+
+
+class Transaction:
+    """Of a producer whose state is in the victim's first or second log directory."""
+
+    def __init__(self, cluster, directory):
+        self._broker = broker = cluster.victim
+        find = FindCoordinatorRequest(key="t", key_type=1)
+        eventually(lambda: not wire.call(broker, find, 1).error_code, "the transaction topic")
+        cluster.wait_topic(TRANSACTION_TOPIC, 6)
+        name = next(
+            name
+            for name in "abcdef"
+            if wire.call(broker, FindCoordinatorRequest(key=name, key_type=1), 1).node_id == broker.broker_id
+            and broker.replica(TRANSACTION_TOPIC, ord(name) % 6).parent == broker.log_dirs[directory]
+        )
+        init = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=600_000)
+        found = eventually(lambda: not (found := wire.call(broker, init, 1)).error_code and found, "a producer id")
+        self._id = {"transactional_id": name, "producer_id": found.producer_id, "producer_epoch": found.producer_epoch}
+
+    def adding(self, topic):
+        """As a broker sends it."""
+        topics = [AddPartitionsToTxnTopic(name=topic, partitions=[0])]
+        return AddPartitionsToTxnRequest(transactions=[AddPartitionsToTxnTransaction(**self._id, topics=topics)])
+
+    def begin(self, topic):
+        def error():
+            (result,) = wire.call(self._broker, self.adding(topic), 4).results_by_transaction
+            return result.topic_results[0].results_by_partition[0].partition_error_code
+
+        eventually(lambda: not error(), "the end of the last transaction")
+
+    def commit(self):
+        assert not wire.call(self._broker, EndTxnRequest(**self._id, committed=True), 1).error_code
+
+
+def test_the_record_that_completes_a_transaction_hangs_and_other_transactions_end(site):
+    alone = {"transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1"}
+    cluster = site(brokers=2, settings=NEVER_STALLED | alone)
+    other, topic = cluster.brokers[1], cluster.create_topic(None, [(1,)])
+    stuck, healthy = Transaction(cluster, 0), Transaction(cluster, 1)
+    stuck.begin(topic)
+    other.pause()  # so that the marker is written after the disk has stopped
+    stuck.commit()
+    cluster.disk.hang("write")
+    other.resume()
+    eventually(lambda: wire.list_offset(other, topic, -1).offset == 1, "the marker")
+    for _ in range(3):
+        healthy.begin(topic)
+        healthy.commit()
+    cluster.disk.recover()
+    stuck.begin(topic)
+
+
+def test_a_broker_that_adds_partitions_gets_its_connection_closed_and_can_go_on(site):
+    cluster = site(settings=NEVER_STALLED)
+    topic, stuck, connection = cluster.topic_in(1), Transaction(cluster, 0), cluster.connect()
+    cluster.disk.hang()
+    with pytest.raises(OSError, match="closed by the peer"):
+        connection.call(stuck.adding(topic), 4)
+
+
+def test_markers_behind_one_that_hangs_are_left_to_the_coordinators_next_request(site):
+    """Written late, they would end a later transaction."""
+    cluster = site(settings=NEVER_STALLED)
+    broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
+    topics = [WritableTxnMarkerTopic(name=name, partition_indexes=[0]) for name in (slow, healthy)]
+    request = WriteTxnMarkersRequest(markers=[WritableTxnMarker(producer_id=1, transaction_result=True, topics=topics)])
+    cluster.disk.hang()
+    with pytest.raises(OSError, match="closed by the peer"):
+        cluster.connect().call(request, 1)
+    (repeated,) = wire.call(broker, request, 1).markers
+    assert [each.partitions[0].error_code for each in repeated.topics] == [
+        ErrorCode.KAFKA_STORAGE_ERROR,
+        ErrorCode.NONE,
+    ]
+    cluster.disk.recover()
+    assert write(broker, slow).base_offset == 2
+    assert write(broker, healthy).base_offset == 2
 
 
 def test_the_requests_that_wait_are_bounded(site):
@@ -373,6 +478,22 @@ def test_share_consumers_do_not_queue_behind_a_read_that_hangs(site):
     assert ranges(shared(stuck)) == [(1, 1, 1)]
     eventually(lambda: "has lasted" not in cluster.get("/health/ready")[1], "the directory to respond")
     assert holder.acknowledge((0, 0, ACCEPT)) == ErrorCode.NONE
+
+
+def test_acknowledgements_keep_no_thread_behind_a_write_of_share_state_that_hangs(site):
+    cluster = site(settings=NEVER_STALLED | KAFKA4 | {"share.coordinator.state.topic.num.partitions": "1"})
+    broker, healthy = cluster.victim, cluster.topic_in(1)
+    stuck, *others = members = [share_members(cluster, healthy, 1)[0] for _ in range(MAX_SPARES + 12)]
+    assert broker.replica(SHARE_TOPIC, 0).parent == broker.data
+    cluster.disk.hang()
+    stuck.connection.send_request(stuck.fetch_request((0, 0, ACCEPT), max_records=0), 2)
+    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a held directory")
+    for member in others:
+        member.connection.send_request(member.fetch_request((0, 0, ACCEPT), max_records=0), 2)
+    for _ in range(2):
+        assert not write(broker, healthy).error_code
+    cluster.disk.recover()
+    assert {shared(member).acknowledge_error_code for member in members} == {ErrorCode.NONE}
 
 
 def test_a_response_hangs_in_sendfile(site):

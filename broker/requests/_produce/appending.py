@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
+from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.delayed_appends import _Waiter, _waiters_of
 from odradek.broker.requests._produce.admission import Produce
 from odradek.broker.requests._produce.responses import fail, respond_to_all
@@ -75,7 +76,8 @@ def _runs_of(produces: Sequence[Produce]) -> dict[Route, Run]:
 
 def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
     """Write the admitted batches and note the failures; `finish` must follow."""
-    appender = broker.replica_manager.appender
+    appender, partitions = broker.replica_manager.appender, broker.replica_manager.partitions
+    resignations = partitions._resignations
     waits: Waits = []
     for route, run in _runs_of(produces).items():
         # To the partition that the batches were checked for, which a topic of the same name may have replaced since.
@@ -85,7 +87,22 @@ def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
             for produce in filter(run.has_failed, run.aside):
                 produce.failures[route] = appender._result_of(run, produce)
         run.batches.clear()
-    return waits
+    return waits if partitions._resignations == resignations else _fail_late(produces, waits, resignations)
+
+
+def _fail_late(produces: Sequence[Produce], waits: Waits, resignations: int) -> Waits:
+    """Fail the partitions that have resigned since, also those that were written before the call that hung.
+
+    A coordinator's writes need no such check: they wait for the replicas, which have a new leader.
+    """
+    late = set()
+    for produce in produces:
+        for _, _, _, batches in produce.topics:
+            for route in batches:
+                if route.partition is not None and route.partition._resigned_at > resignations:
+                    late.add(route)
+                    produce.failures.setdefault(route, PartitionAppendResult(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+    return [(route, waiters) for route, waiters in waits if route not in late]
 
 
 def finish(broker: BrokerContext, produces: Sequence[Produce], waits: Waits) -> None:

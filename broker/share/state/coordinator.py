@@ -55,6 +55,8 @@ class ShareCoordinator:
         self._ownership: Ownership[Shard] = Ownership(reloads=True)
         self._metrics = ShareCoordinatorMetrics(NULL_METRICS, lambda: 0)
         self._was_elected = False
+        self._is_held: Callable[[int], bool] = lambda partition: False
+        """Whether the log directory of a partition does not respond. A write that hangs keeps its shard's lock."""
 
     def any_partition(self) -> int | None:
         """One of the partitions of the state topic that this broker serves, if there is any."""
@@ -103,6 +105,8 @@ class ShareCoordinator:
                 raise fault
             if needs_topic and not self._cluster.has_partition(key):
                 raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            if self._is_held(partition):
+                raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             result, offset = self._apply(partition, shard, operation)
         except ApiError as error:
             on_done(error)

@@ -63,6 +63,7 @@ def send(broker, *markers):
         request=WriteTxnMarkersRequest(markers=list(markers)),
         connection=broker.client("User:admin").end.info,
         exempt=lambda: None,
+        is_gone=False,
         respond=responses.append,
     )
     write_txn_markers.handle(call)
