@@ -75,9 +75,13 @@ class Note:
         letters = found["letters"] and Letters(*map(Position.parse, found["letters"]))
         return cls(position, found["open"], letters, found["state"])
 
-    def closed_at(self, position: Position) -> Note:
-        """The note of a table that is exactly at a position, without the letters that it has passed."""
-        is_pending = self.letters is not None and is_ahead(self.letters.until, position)
+    def closed_at(self, position: Position, *, is_resumed: bool = False) -> Note:
+        """The note of a table that is exactly at a position, without the letters that it has passed.
+
+        A run may resume at a position in a deleted topic, and the letters may be of that topic's successor.
+        """
+        until = NOWHERE if self.letters is None else self.letters.until
+        is_pending = is_ahead(until, position) or (is_resumed and position._whole().recreated_in(until))
         return Note(position, False, self.letters if is_pending else None, self.state)
 
 

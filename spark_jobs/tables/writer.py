@@ -53,7 +53,7 @@ class BatchWriter:
         table, checkpoint = self.open_table(spark), Checkpoint(Files(spark, self.path), self.checkpoint)
         head, note = locate(spark, table, options, checkpoint.reached(), upsert=self.upsert, resume_from=resume_from)
         if note.text() != table.note():
-            _save(table, note)
+            _save(table, note, is_resumed=True)
         if note.position is not None:
             if note.position != head.position:
                 table._commit(head, note.position, note.state)
@@ -139,10 +139,10 @@ def _with_stored_letters(table: Table, note: Note) -> Note:
     return note if stored is None else replace(note, letters=stored.including(note.letters))
 
 
-def _save(table: Table, note: Note) -> Note:
+def _save(table: Table, note: Note, *, is_resumed: bool = False) -> Note:
     note = _with_stored_letters(table, note)
     if note.position is not None:
-        note = replace(note.closed_at(note.position), is_open=note.is_open)
+        note = replace(note.closed_at(note.position, is_resumed=is_resumed), is_open=note.is_open)
     table.save_note(note.text())
     return note
 

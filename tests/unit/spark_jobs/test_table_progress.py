@@ -76,6 +76,12 @@ def test_letters_are_remembered_until_the_table_has_passed_them():
     assert note.closed_at(at(0, NEW)).letters is None
 
 
+def test_a_run_that_resumes_in_a_deleted_topic_remembers_the_letters_of_its_successor():
+    note = Note(at(9), False, Letters(at(0), at(7, NEW)))
+    assert note.closed_at(at(9), is_resumed=True) == note
+    assert note.closed_at(at(7, NEW), is_resumed=True).letters is None
+
+
 def test_offsets_of_a_deleted_topic_are_not_the_furthest():
     assert furthest(at(7), at(3)) == at(7)
     assert furthest(at(7), at(3, NEW)) == at(3, NEW)
