@@ -154,10 +154,14 @@ def _float(value: Any) -> float:
 
 
 def _exact_double(value: Any) -> float:
-    is_out_of_range = abs(float(value)) in (0, math.inf) and float(value) != value
-    if is_out_of_range or len("".join(map(str, decimal.Decimal(value).as_tuple().digits)).rstrip("0")) > _DOUBLE_DIGITS:
+    """The digits that Java writes for a double are not always the nearest, but less than one in the last place off."""
+    if (nearest := float(value)) == value or isinstance(value, float):
+        return nearest
+    digits = len("".join(map(str, value.as_tuple().digits)).rstrip("0"))
+    is_held = abs(nearest) not in (0, math.inf) and digits <= _DOUBLE_DIGITS
+    if not is_held or abs(decimal.Decimal(nearest) - value).adjusted() > value.adjusted() - digits:
         raise ValueError("a double cannot hold all digits of the number; set decimal.handling.mode=string")
-    return float(value)
+    return nearest
 
 
 def _text(value: Any) -> str:

@@ -250,7 +250,7 @@ def _is_truncated(truncates: Mapping[tuple[str, str], tuple[Any, ...]]) -> str:
         limit_ms = _NEAR_MS if "." in position else _NEAR_COMMIT_MS
         cases.append(
             f"{{row}}{c.TOPIC} = {_text(topic)} AND {{row}}{_TABLE} = {_text(table)} AND "
-            f"if({{row}}{_POSITION} IS NOT NULL AND {later_ms} BETWEEN {-_NEAR_MS} AND {limit_ms}, "
+            f"if({{row}}{_POSITION} IS NOT NULL AND {later_ms} BETWEEN {-limit_ms} AND {limit_ms}, "
             f"{{row}}{_POSITION} < {_text(position)}, {later_ms} < 0)"
         )
     return f"coalesce({' OR '.join(cases)}, false)"

@@ -32,6 +32,7 @@ from odradek.spark_jobs.tables.sql import _caching, execute
 ID, KEY_JSON = f"{c.PREFIX}id", f"{c.PREFIX}key_json"
 OPTIONS, _DEFAULTS = "odradek.identity", "odradek.identity.defaults"
 NEWS, _IS_LATEST = "_news", "_is_latest"
+_BY_BYTES = "--key-format bytes"
 _OWN = (c.TOPIC, c.PARTITION, c.OFFSET, c.TIMESTAMP, c.KEY)
 
 Keep = Callable[[Any], Any]
@@ -175,9 +176,10 @@ class Keyed:
         if not self.is_migrating or any(each.startswith("--debezium") for each in (stored, self.options)):
             raise other_identity(stored, self.options)
         known = _Known({}, KeyContract())
-        if self.options:
-            self._identify_rows(table.read(), keep, known)  # changes nothing, but stops if that is impossible
+        found, _ = self._identify_rows(table.read(), keep, known)  # changes nothing, but stops if that is impossible
         execute(table._spark, f"UPDATE {table.name} SET {ID} = NULL, {KEY_JSON} = NULL")
+        if not self.options:  # rows with different id columns may have the same key
+            _store_identities(table, found, is_by_bytes=True)
         self._learn(table, known)
 
     def _identify_rows(self, rows: Any, keep: Keep, known: _Known) -> tuple[Any, _Known]:
@@ -185,7 +187,7 @@ class Keyed:
         found, known = self._identified(_as_records(rows), keep, known, self._is_registered)
         if (failed := found.where(f.isnotnull(ERROR)).select(*_OWN, ERROR).first()) is not None:
             raise click.ClickException(
-                f"the table has rows that {self.options} cannot identify by their keys, such as that of "
+                f"the table has rows that {self.options or _BY_BYTES} cannot identify by their keys, such as that of "
                 f"{failed[c.TOPIC]}-{failed[c.PARTITION]} offset {failed[c.OFFSET]}: {failed[ERROR]}. "
                 "Run the command as before, or use a new table"
             )
@@ -225,7 +227,7 @@ def other_identity(stored: str, given: str) -> click.ClickException:
     needs = " and --registry" if stored == "--key-format auto" else ""
     is_fixed = any(each.startswith("--debezium") for each in (stored, given))
     return click.ClickException(
-        f"the table's rows are identified by {stored or '--key-format bytes'}{needs}; run the command that way, "
+        f"the table's rows are identified by {stored or _BY_BYTES}{needs}; run the command that way, "
         f"{'' if is_fixed else 'add --migrate to identify them again and keep the latest row of each identity, '}"
         "or use a new table"
     )
@@ -236,8 +238,9 @@ def _as_records(rows: Any) -> Any:
     return rows.select(*_OWN, *parts, f.lit(None).cast("binary").alias("value"))
 
 
-def _store_identities(table: Table, found: Any) -> None:
-    """Give rows the identities that were found for them, and keep the latest of each identity, in one commit."""
+def _store_identities(table: Table, found: Any, *, is_by_bytes: bool = False) -> None:
+    """Keep the latest row of each identity that was found, and store that unless it is the key, in one commit."""
+    update = f" WHEN MATCHED AND t.{ID} IS NULL THEN UPDATE SET {ID} = s.{ID}, {KEY_JSON} = s.{KEY_JSON}"
     names = [*_OWN, ID, KEY_JSON]
     rows = found.select(names).union(table.read().where(f.isnotnull(ID)).select(names))
     winners = latest(rows, Matching(ID)).select(*_OWN, f.lit(True).alias(_IS_LATEST))
@@ -247,8 +250,7 @@ def _store_identities(table: Table, found: Any) -> None:
         table.name,
         detached(ranked.select("r.*", _IS_LATEST)),
         "identities",
-        f"{_same('t', 's')} WHEN MATCHED AND s.{_IS_LATEST} IS NULL THEN DELETE WHEN MATCHED AND "
-        f"t.{ID} IS NULL THEN UPDATE SET {ID} = s.{ID}, {KEY_JSON} = s.{KEY_JSON}",
+        f"{_same('t', 's')} WHEN MATCHED AND s.{_IS_LATEST} IS NULL THEN DELETE{'' if is_by_bytes else update}",
     )
 
 

@@ -18,6 +18,11 @@ SURE, DOUBTFUL = "sure", "doubtful"
 OPTIONAL = "?"
 MAX_SHAPES = 100
 """A topic with that many has keys without fixed fields, which are not checked."""
+_IF_RENAMED = "If a field was renamed, add --rename-key OLD=NEW"
+_IF_UNKNOWN = (
+    "The registry needs the schemas of all keys. If rows were written without theirs, add --key-format registry "
+    "--migrate to identify them again"
+)
 
 
 class KeyShape(NamedTuple):
@@ -45,6 +50,10 @@ class KeyShape(NamedTuple):
         kinds = ({kind.rstrip(OPTIONAL) for kind in (own[name], others.get(name)) if kind} for name in own)
         has_defaults = all(kind.endswith(OPTIONAL) for each in lacking for kind in each)
         return has_defaults and not all(lacking) and all(len(each) < 2 for each in kinds)
+
+
+UNKNOWN = KeyShape("", (("", "unknown schema"),))
+"""Of a key that ``auto`` compares as bytes because the registry lacks the schema that it names."""
 
 
 class Seen(NamedTuple):
@@ -122,8 +131,9 @@ class KeyContract:
             if peers and not is_kept and not accepts_any:
                 raise click.ClickException(
                     f"{each}: the key is {each.shape}, but the table's rows are identified by {peers[0]}; the batch "
-                    "was not written. If a field was renamed, add --rename-key OLD=NEW. If these are the keys of other "
-                    "rows, run once with --migrate. Otherwise build a new table from a topic with only the new keys"
+                    f"was not written. {_IF_UNKNOWN if UNKNOWN in (each.shape, peers[0]) else _IF_RENAMED}. If these "
+                    "are the keys of other rows, run once with --migrate. Otherwise build a new table from a topic "
+                    "with only the new keys"
                 )
             shapes[each.topic] = (*known, each.shape)
         return replace(self, shapes=shapes)

@@ -9,6 +9,7 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, NamedTuple
 
 from odradek.network.json_text import parse_json
@@ -22,7 +23,7 @@ from odradek.schemas.framing import message_path
 from odradek.schemas.protobuf import compile_schema, messages_by_path
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
 from odradek.schemas.values import ValueDecoder, ValueEncoder
-from odradek.spark_jobs.tables._key_contract import DOUBTFUL, OPTIONAL, SURE, KeyShape
+from odradek.spark_jobs.tables._key_contract import DOUBTFUL, OPTIONAL, SURE, UNKNOWN, KeyShape
 
 AUTO, BYTES, STRING, JSON, REGISTRY = KEY_FORMATS = ("auto", "bytes", "string", "json", "registry")
 NO_KEY = "the record has no key, which --upsert needs"
@@ -87,7 +88,8 @@ class KeyReader:
         self._renames = renames or {}
         self._rule = rule
         self._defaults = defaults
-        self._decoder = None if rule.registry is None else ValueDecoder(Lookups(rule.registry))
+        self._lookups = None if rule.registry is None else Lookups(rule.registry)
+        self._decoder = None if self._lookups is None else ValueDecoder(self._lookups)
         self._compiled: dict[int, Any] = {}
         self._encoders: dict[int, ValueEncoder] = {}
         self.unseen: dict[str, Any] = {}
@@ -97,14 +99,16 @@ class KeyReader:
         try:
             is_auto = self._rule.key_format == AUTO
             is_doubtful = is_auto and len(key or b"") == _LONG_BYTES and schema_header(headers, "key") is None
-            decoded = None if is_doubtful and has_numbers else self._key(key, headers)
+            is_number = is_doubtful and has_numbers
+            decoded = None if is_number else self._key(key, headers)
             text = None if decoded is None else _json(decoded.value)
             if self._rule.id_columns:
-                return Key(self._of_columns(decoded, value, headers), text)
+                return Key(self._of_columns(decoded, value, headers), text, self._shape_of_columns(decoded))
             if key is None:
                 raise RecordError(NO_KEY)
             if decoded is None:
-                return Key(f"0x{key.hex()}", None)
+                is_unknown = is_auto and not is_number and self._names_unknown_schema(key)
+                return Key(f"0x{key.hex()}", None, UNKNOWN if is_unknown else None)
             essence, shape = self._essence(decoded)
             return Key(identity_text(essence), text, shape, (DOUBTFUL if is_doubtful else SURE) if is_auto else None)
         except RecursionError:
@@ -136,6 +140,15 @@ class KeyReader:
         encoder = remembered(self._encoders, found.schema, functools.partial(ValueEncoder, self._rule.registry))
         return found if encoder.encode(found.value) == key else None
 
+    def _names_unknown_schema(self, key: bytes) -> bool:
+        """Registries count from 1, and binary keys often begin with zeros."""
+        if self._lookups is not None and head(key) and (number := split(key)[0]):
+            try:
+                self._lookups.by_id(number)
+            except UnknownSchemaError:
+                return True
+        return False
+
     def _registered(self, data: bytes) -> _Decoded:
         assert self._decoder is not None
         assert self._rule.registry is not None
@@ -155,6 +168,13 @@ class KeyReader:
                 where = "the decoded key" if value is None else "the decoded key or in the value"
                 raise RecordError(f"the id column {name} has no value in {where}")
         return identity_text({name: fields[name] for name in names})
+
+    def _shape_of_columns(self, key: _Decoded | None) -> KeyShape | None:
+        """Only from the key, since the value may yet be rejected. In Protobuf, "7" and 7 have one identity."""
+        if key is None or (key.schema is not None and key.schema.kind == PROTOBUF):
+            return None
+        fields, names = renamed(key.fields(), self._renames), self._rule.id_columns
+        return shape_of({name: fields[name] for name in names}) if fields.keys() >= set(names) else None
 
     def _value(self, value: bytes, headers: Headers) -> _Decoded:
         try:
@@ -182,8 +202,10 @@ class KeyReader:
             if (kept := self._without_defaults(root, key.value, name)) is None:
                 return {}, KeyShape(name, ())
             marks = {each.name: "" if each.default is NO_DEFAULT else OPTIONAL for each in root.fields}
-            kinds = {each: _kind(key.value[each]) if each in kept else None for each in marks}
-            kinds = {each: found and found + marks[each] for each, found in kinds.items()}
+            kinds = {each.name: _avro_kind(each.type, key.value[each.name]) for each in root.fields}
+            kinds = {each: found + marks[each] if found and each in kept else None for each, found in kinds.items()}
+        elif compiled is not None and root.kind in SCALARS:
+            return key.value, KeyShape("", (("", _avro_kind(root, key.value)),))
         else:
             value = renamed(key.value, self._renames) if isinstance(key.value, dict) else key.value
             return value, shape_of(value)
@@ -230,7 +252,17 @@ def shape_of(value: Any) -> KeyShape:
 def _kind(value: Any) -> str | None:
     if isinstance(value, int | float | decimal.Decimal) and not isinstance(value, bool):
         return "number"
-    return None if value is None else "string" if isinstance(value, str | bytes) else type(value).__name__
+    if isinstance(value, datetime) and value.tzinfo is not None:
+        return "instant"
+    return None if value is None else "string" if isinstance(value, str) else type(value).__name__
+
+
+def _avro_kind(avro: AvroType, value: Any) -> str | None:
+    """Bytes, times and decimals are decoded to text, which depends on their type."""
+    avro = _optional(avro)
+    if value is None or not (avro.logical or avro.kind in ("bytes", "fixed")) or avro.kind == "string":
+        return _kind(value)
+    return f"decimal({avro.attributes.get('scale', 0)})" if avro.logical == "decimal" else avro.logical or "bytes"
 
 
 def identity_text(value: Any) -> str:

@@ -320,6 +320,8 @@ def _are_related(branch: Branch, column: Column) -> bool:
         return True
     if branch.unit == DIGITS:
         return column.kind == SCALAR and column.type is not None and are_related(pa.int64(), column.type)
+    if column.unit == DIGITS and branch.kind == SCALAR and are_related(branch.type, pa.int64()):
+        return True
     if branch.kind in (RECORD, MAP):
         return column.kind in (RECORD, MAP) or column.unit == _NO_FIELDS
     return branch.kind == column.kind == SCALAR and column.type is not None and are_related(branch.type, column.type)

@@ -21,6 +21,7 @@ REMEMBERED, MOVED, STORED, EVENT, MOVING, REFUSED = range(6)
 """Where a version is from. `MOVING` deletes the old key of a row whose key changes; `MOVED` did so earlier."""
 _HIGHEST_RANK = "~"
 _Pairs = Sequence[tuple[str, str]] | None
+_Origins = dict[str, list[int | None]]
 
 
 class Version(NamedTuple):
@@ -45,7 +46,7 @@ def fill(versions: pa.Table, fields: Mapping[str, str]) -> pa.Table:
     versions = versions.take(_order(versions))
     identities, roles, changes, kept = (versions.column(name).to_pylist() for name in (ID, ROLE, CHANGE, KEPT))
     every = list(map(_version, identities, roles, changes, kept))
-    found, previous = origins(every), _previous(every)
+    found, previous = _without_nulls(origins(every), versions, fields), _previous(every)
     for at, change in enumerate(changes):
         names = dict.fromkeys([*change["unavailable"], *dict(kept[at] or ())])
         sources = {name: found[name.lower()][at] for name in names}
@@ -70,6 +71,15 @@ def fill(versions: pa.Table, fields: Mapping[str, str]) -> pa.Table:
         columns[name] = pa.array(values, versions.schema.field(name).type)
     chosen = pa.table(columns).take(pa.array([at for at, _ in results], pa.int64()))
     return chosen.set_column(chosen.column_names.index(ROLE), ROLE, pa.array([role for _, role in results], pa.int32()))
+
+
+def _without_nulls(found: _Origins, versions: pa.Table, fields: Mapping[str, str]) -> _Origins:
+    """A placeholder never stands for null. A version that has null may be from before its column was renamed."""
+    has_value: dict[str, set[int | None]] = {field: set() for field in found}
+    for name in versions.column_names:
+        if fields.get(name) in found:
+            has_value[fields[name]].update(itertools.compress(itertools.count(), versions[name].is_valid().to_pylist()))
+    return {field: [at if at in has_value[field] else None for at in sources] for field, sources in found.items()}
 
 
 def _version(identity: str, role: int, change: Mapping[str, Any], kept: _Pairs) -> Version:
@@ -117,13 +127,13 @@ def _order(versions: pa.Table) -> list[int]:
     return order
 
 
-def origins(versions: Sequence[Version]) -> dict[str, list[int | None]]:
+def origins(versions: Sequence[Version]) -> _Origins:
     """For each column that a version lacks or has kept, the index of the version with each one's value, or None.
 
     The versions of one identity must be adjacent and in order. A kept value yields to a version of a higher rank.
     """
     previous = _previous(versions)
-    found: dict[str, list[int | None]] = {}
+    found: _Origins = {}
     for name in {name for each in versions for name in (*each.unavailable, *each.kept)}:
         known: dict[int | None, int | None] = {None: None}
         known |= {at: at for at, each in enumerate(versions) if name not in each.unavailable and name not in each.kept}

@@ -153,6 +153,33 @@ def test_a_placeholder_overtakes_its_value_after_partitions_were_added(job, kind
     assert changes.apply(event("u", 15, 5, body="new", n=2**64))[3:] == [(5, None, "body"), (6, "new")]
 
 
+def after_a_restore(record):
+    value = json.loads(record.value)
+    value["source"]["ts_ms"] += 60_000
+    return record._replace(value=json.dumps(value).encode())
+
+
+def test_a_truncate_soon_after_a_restore(job, kind, cluster, tmp_path):
+    changes = Changes(job, kind, cluster, tmp_path)
+    changes.apply(event("c", 100, 1, body="old"), event("c", 101, 2, 1, body="old"))
+    restored = map(after_a_restore, [event("t", 5), event("c", 6, 3, 1, body="new")])
+    assert changes.apply(event("c", 102, 4, body="old"), *restored) == [(3, "new")]
+    renamed_column = after_a_restore(event("u", 7, 3, 1, text=UNCHANGED))
+    assert changes.apply(renamed_column) == [(3, None, "text")]
+
+
+def test_a_migration_to_the_bytes_of_keys_keeps_one_row_for_each(job, kind, cluster, tmp_path):
+    topic, path, schema = make_topic(cluster, 1), tmp_path / "t", write_schema(tmp_path / "a.json", "id")
+    command = table_command(cluster, kind, path, topic, "--upsert", "--json-schema", schema, "--no-compact")
+    send(cluster, topic, [Record(key, b'{"id": %d}' % n) for n, key in enumerate([b"a", b"a", b"b", None])])
+    job.run(*command, "--id-columns", "id")
+    assert "rows that --key-format bytes cannot identify" in job.fail(*command, "--migrate")
+    job.sql(f"DELETE FROM {sql_name(job, kind, path)} WHERE id = 3")
+    job.run(*command, "--migrate")
+    rows = read_table(kind, path).select(["_kafka_key", "_kafka_id", "id"]).to_pylist()
+    assert [tuple(row.values()) for row in rows] == [(b"a", None, 1), (b"b", None, 2)]
+
+
 def test_a_change_of_the_key_is_read_again_after_an_expired_rollback(job, kind, cluster, tmp_path):
     changes = Changes(job, kind, cluster, tmp_path)
     changes.apply(event("c", 1, 1, body="old"))

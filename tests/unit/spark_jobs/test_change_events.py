@@ -20,10 +20,10 @@ from odradek.schemas.errors import RecordError
 from odradek.schemas.registry import open_registry
 from odradek.spark_jobs.tables._change_events import PLACEHOLDER, EventReader
 from odradek.spark_jobs.tables._connect_columns import arrow_type
-from odradek.spark_jobs.tables._debezium import RowMapper
+from odradek.spark_jobs.tables._debezium import Debezium, RowMapper
 from odradek.spark_jobs.tables._layout import Layout
 from odradek.spark_jobs.tables._memory import expired
-from odradek.spark_jobs.tables._unavailable import Version, origins
+from odradek.spark_jobs.tables._unavailable import CHANGE, EVENT, ROLE, STORED, Version, fill, origins
 from tests.support.schema_registries import folder, framed
 from tests.unit.spark_jobs.test_table_placement import without_nulls
 
@@ -300,6 +300,17 @@ def test_a_number_beyond_the_range_of_a_double_is_rejected(number):
         EventReader(None).read(KEY, event)
 
 
+@pytest.mark.parametrize("number", [b"999999999999999.99", b"9007199254740993.0"])
+def test_a_number_whose_last_digit_a_double_would_change_is_rejected(number):
+    event = encoded({"op": "u", "source": SOURCE, "after": {"x": "?"}})
+    with pytest.raises(RecordError, match="column x: a double cannot hold"):
+        EventReader(None).read(KEY, event.replace(b'"?"', number))
+    rng = random.Random(1)
+    doubles = [repr(rng.uniform(-1, 1) * 10.0 ** rng.randrange(-320, 308)) for _ in range(500)]
+    for text in [*doubles, "0.0", "4.9E-324", "1.9400994884341945E25", "1.7976931348623157E308", "Infinity"]:
+        assert EventReader(None).read(KEY, event.replace(b'"?"', text.encode())).row == {"x": float(text)}
+
+
 def mapped(*events):
     """The rows, or errors, of one batch for a new Iceberg table."""
     layout = Layout(SimpleNamespace(schema=t.StructType()), None, avoided=frozenset({"_deleted"}))
@@ -335,6 +346,11 @@ def test_a_widened_column_keeps_every_value():
     assert fields == {"a": "a", "a__decimal": "a", "a__digits": "a", "b": "b"}
 
 
+def test_a_numeric_column_gets_a_precision():
+    rows, _ = mapped(change(7, numeric(50, 0)), change(1.25, numeric(10, 2)), change(0.5, {"type": "double"}))
+    assert rows == [{"a": "7"}, {"a__decimal": Decimal("1.25")}, {"a__double": 0.5}]
+
+
 def test_a_conflict_rejects_only_its_events():
     rows, _ = mapped(change("AA==", {"type": "bytes"}), change("AA=="), change(True), change(1, name="b"))
     assert [rows[0], rows[3]] == [{"a": b"\0"}, {"b": 1}]
@@ -355,6 +371,42 @@ def test_keys_that_differ_below_a_microsecond_are_different(name, values):
     schema = {"type": "struct", "fields": [{"type": "int64", "name": TIME + name, "field": "at"}]}
     keys = [encoded({"schema": schema, "payload": {"at": each}}) for each in values]
     assert len({EventReader(None).read(key, None).identity for key in keys}) == 2
+
+
+@pytest.mark.parametrize(
+    "forms",
+    [
+        [({"name": f"{TIME}MicroTimestamp"}, 0), ({"name": f"{TIME}ZonedTimestamp"}, "1970-01-01T00:00:00Z")],
+        [({"type": "string"}, "a"), ({"type": "bytes"}, "YQ==")],
+    ],
+)
+def test_a_type_that_gives_a_key_another_identity_changes_its_shape(forms):
+    def read(kind, value):
+        schema = {"type": "struct", "fields": [{"type": "int64", **kind, "field": "a"}]}
+        return EventReader(None).read(encoded({"schema": schema, "payload": {"a": value}}), None)
+
+    old, new = (read(*each) for each in forms)
+    assert old.identity != new.identity
+    assert not new.key_shape.continues(old.key_shape)
+
+
+@pytest.mark.parametrize(
+    ("values", "unavailable"),
+    [({}, ["Body"]), ({"Body": None}, ["Body"]), ({"Body": "a"}, []), ({"Body": None, "Body__binary": "a"}, [])],
+)
+def test_a_placeholder_never_stands_for_null(values, unavailable):
+    """The stored row may be from before the column was added or renamed."""
+
+    def version(offset, role, lacking, **row):
+        change = {"op": "u", "position": str(offset), "time": datetime.fromtimestamp(offset, UTC)}
+        own = {"_kafka_id": "k", "_kafka_partition": 0, "_kafka_offset": offset, ROLE: role}
+        return {**own, CHANGE: {**change, "unavailable": lacking}, **row}
+
+    numbers = [(name, pa.int32()) for name in ("_kafka_partition", "_kafka_offset", ROLE)]
+    schema = pa.schema([*Debezium.fields, *numbers, *((name, pa.string()) for name in values)])
+    versions = pa.Table.from_pylist([version(0, STORED, [], **values), version(1, EVENT, ["Body"])], schema)
+    (row,) = fill(versions, dict.fromkeys(values, "body")).to_pylist()
+    assert ({name: row[name] for name in values}, row[CHANGE]["unavailable"]) == (values, unavailable)
 
 
 def test_a_renamed_key_keeps_its_identity_and_shape():

@@ -46,6 +46,7 @@ SCHEMAS = {
     "12.proto": proto("int32 no = 1;"),
     "13.avsc": key_schema(ID, {"name": "line", "type": "int"}),
     "14.avsc": {"type": "int"},
+    "15.proto": proto("string id = 1;"),
     "8.json": {"type": "object"},
     "9.json": {"type": "object", "title": "Key"},
 }
@@ -226,3 +227,50 @@ def test_keys_of_eight_bytes_are_decoded_only_with_other_evidence(registry):
     assert KeyReader(rule, {}).read(key, None, has_numbers=True).identity == f"0x{key.hex()}"
     with pytest.raises(click.ClickException, match="were taken for numbers"):
         contract_after(rule, [avro(1, id=1)], contract_after(rule, [key]))
+
+
+def cents(scale):
+    return {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": scale}
+
+
+def instant(unit):
+    return {"type": "long", "logicalType": f"timestamp-{unit}"}
+
+
+@pytest.mark.parametrize("in_record", [True, False])
+@pytest.mark.parametrize(
+    ("types", "values"),
+    [
+        (["string", "bytes"], ["a", "YQ=="]),
+        ([cents(2), cents(4)], ["1.5"] * 2),
+        ([instant("millis"), instant("micros")], ["2026-01-02T00:00:00Z"] * 2),
+    ],
+)
+def test_an_avro_type_that_gives_a_value_another_identity_stops_the_job(tmp_path, types, values, in_record):
+    schemas = {f"{n}.avsc": key_schema(ID | {"type": each}) if in_record else each for n, each in enumerate(types, 1)}
+    registry = open_registry(folder(tmp_path, {name: json.dumps(each) for name, each in schemas.items()}))
+    keys = [ValueEncoder(registry, n).encode({"id": each} if in_record else each) for n, each in enumerate(values, 1)]
+    rule = KeyRule("registry", registry=registry)
+    assert len(set(identities(rule, keys))) == 2
+    with pytest.raises(click.ClickException, match="offset 1: the key is"):
+        contract_after(rule, keys)
+
+
+def test_an_id_column_of_another_kind_stops_the_job(registry):
+    rule = KeyRule(id_columns=("id",), registry=registry)
+    contract = contract_after(rule, [avro(1, id=7), avro(13, id=7, line=1), avro(5, id=7)])
+    with pytest.raises(click.ClickException, match=r"the key is \(id string\), but .* by \(id number\)"):
+        contract_after(rule, [avro(11, id="7")], contract)
+    texts = [ValueEncoder(registry, 15).encode({"id": each}) for each in ("7", "a")]
+    assert not contract_after(rule, texts).shapes
+    # The value may be invalid, which only makes it a dead letter.
+    assert KeyReader(KeyRule(id_columns=("id",), has_json_values=True), {}).read(None, b'{"id": "x"}').shape is None
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_key_whose_schema_the_registry_lacks_does_not_become_a_second_row(registry, order):
+    rule, keys = KeyRule(registry=registry), [avro(1, id=7), framed(99, b"\x0e")][::order]
+    contract = contract_after(rule, [keys[0], (7).to_bytes(8)])
+    with pytest.raises(click.ClickException, match=r"unknown schema.*add --key-format registry --migrate"):
+        contract_after(rule, keys[1:], contract)
+    contract_after(rule, keys, contract_after(rule, keys, accepts_any=True))
