@@ -1,5 +1,6 @@
 """Records for the `table` job, and its tables as deltalake and pyiceberg read them."""
 
+import contextlib
 import io
 import json
 from pathlib import Path
@@ -9,6 +10,7 @@ import fastavro
 import pyarrow as pa
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from tests.support.polling import eventually
 from tests.support.until_end import until_end
 
 # The Spark version on which each format runs unless another is asked for.
@@ -46,14 +48,17 @@ def send(cluster, topic, records, *, abort=False):
 
 
 def committed_records(cluster, topic):
-    """Of a topic with one partition."""
+    """Of a topic with one partition. The marker of a transaction is written some time after its commit returns."""
     config = {"bootstrap.servers": cluster.bootstrap, "group.id": "reads", "enable.partition.eof": True}
-    consumer = Consumer({**config, "isolation.level": "read_committed"})
-    consumer.assign([TopicPartition(topic, 0, 0)])
-    try:
+    with (
+        contextlib.closing(Consumer({**config, "isolation.level": "read_uncommitted"})) as other,
+        contextlib.closing(Consumer({**config, "isolation.level": "read_committed"})) as consumer,
+    ):
+        start = TopicPartition(topic, 0, 0)
+        _, end = other.get_watermark_offsets(start, 60)
+        eventually(lambda: consumer.get_watermark_offsets(start, 60)[1] >= end, "the end of open transactions")
+        consumer.assign([start])
         return until_end(consumer)
-    finally:
-        consumer.close()
 
 
 class AvroFolder:
