@@ -33,6 +33,7 @@ from odradek.spark_jobs.tables.jars import DELTA, ICEBERG
 from odradek.spark_jobs.tables.sql import SUBSTITUTION, _configured, quoted
 from odradek.spark_jobs.tasks import tasks
 from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
 
 if TYPE_CHECKING:
     from pyspark.sql import DataFrame, SparkSession
@@ -111,7 +112,7 @@ def _joined(spark: Any, table: Table, reached: Position | None, options: ReadOpt
         return stored
     tail = read_tail(spark, options, work, values, table, stored.schema)
     if tail.rejected:
-        logger.warning("left out %d rejected records that follow the table's offsets", tail.rejected)
+        logger.warning("left out %s after the table's offsets", counted(tail.rejected, "rejected record"))
     return _widened(stored, tail.schema).union(tail.rows)
 
 

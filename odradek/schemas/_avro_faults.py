@@ -32,5 +32,5 @@ def reason_of(error: Exception) -> str:
 
 
 def payload_fault(error: Exception) -> str:
-    """What fastavro says of a payload, without the address of its stream, which differs in every run."""
-    return f"{type(error).__name__} {error}".partition(" from <_io.BytesIO")[0].rstrip()
+    """The text for an error that reading a payload has raised."""
+    return "the value ends too early" if isinstance(error, EOFError) else f"{type(error).__name__} {error}".rstrip()

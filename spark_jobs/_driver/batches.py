@@ -19,6 +19,7 @@ from odradek.spark_jobs.cluster import ClusterMetadata, DataLossError, Subscript
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
 from odradek.timer.clock import SystemClock, pause
+from odradek.timer.plurals import counted
 
 Write = Callable[[Any, int], Mapping[str, int]]
 """Writes a micro-batch unless it was written before, and returns counts. Spark Connect pickles it."""
@@ -68,8 +69,9 @@ class _Counting:
 
 
 def say_counts(batch_id: int, counts: Mapping[str, int]) -> None:
-    """Report a batch that was written."""
-    say(f"batch {batch_id}: " + ", ".join(f"{count} {name.replace('_', ' ')}" for name, count in counts.items()))
+    """Report a batch that was written. The names of its counts are regular plurals."""
+    nouns = {name.replace("_", " "): count for name, count in counts.items()}
+    say(f"batch {batch_id}: " + ", ".join(counted(count, noun[:-1], noun) for noun, count in nouns.items()))
 
 
 def run_batches(

@@ -7,6 +7,7 @@ import functools
 import json
 import os
 import sys
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar, cast
@@ -210,6 +211,8 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
             builder = builder.config(key, value)
         if master is not None:
             builder = builder.master(master)
+        if is_own:  # the jobs exchange only Arrow data with Spark
+            warnings.filterwarnings("ignore", "PySpark does not yet fully support pandas", FutureWarning)
     try:
         spark = builder.getOrCreate()
     except Exception as error:

@@ -54,7 +54,7 @@ class Table:
         _, warnings, found = self.history()
         assert self.job.run(*self.command)["dead_letters"] == rejected
         assert found == self.job.call(stored, sql_name(self.job, self.kind, self.path))
-        assert warnings == [f"left out {rejected} rejected records that follow the table's offsets"] * bool(rejected)
+        assert warnings == [f"left out {rejected} rejected records after the table's offsets"] * bool(rejected)
 
 
 def test_new_conflicting_and_refused_schemas(job, kind, cluster, tmp_path):

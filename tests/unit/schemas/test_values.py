@@ -255,7 +255,7 @@ def test_values_that_do_not_match(kind, schema, value, reason):
     [
         (AVRO, "int", b"\2\2", "1 byte left over"),
         (AVRO, COLOR, b"\1", "no symbol with index -1"),
-        (AVRO, array("int"), b"\xfe" + b"\xff" * 7 + b"\1\2", "EOFError"),
+        (AVRO, array("int"), b"\xfe" + b"\xff" * 7 + b"\1\2", "the value ends too early"),
         (AVRO, MONEY, b"\x80\x20" + b"\1" * 2048, "too long"),
         (AVRO, CHAIN, b"\2" * 500_000 + b"\0", "nested more than 100 levels"),
         (AVRO, record("Self", "Self"), b"\0", "nested more than 100 levels"),

@@ -3,7 +3,7 @@
 import click
 import pytest
 
-from odradek.spark_jobs._driver.batches import reported_errors
+from odradek.spark_jobs._driver.batches import reported_errors, say_counts
 from odradek.spark_jobs.cluster import SubscriptionError
 
 
@@ -11,3 +11,8 @@ def test_a_topic_that_the_driver_cannot_read_is_named():
     with pytest.raises(click.ClickException) as raised, reported_errors():
         raise SubscriptionError("orders: TOPIC_AUTHORIZATION_FAILED")
     assert raised.value.message == "cannot read the topics: orders: TOPIC_AUTHORIZATION_FAILED"
+
+
+def test_the_line_of_a_batch(capsys):
+    say_counts(3, {"records": 0, "dead_letters": 1})
+    assert capsys.readouterr().err == "batch 3: 0 records, 1 dead letter\n"

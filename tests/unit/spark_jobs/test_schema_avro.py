@@ -236,7 +236,7 @@ def test_a_recursive_type_is_json_text_where_it_recurs() -> None:
 
 def test_corrupt_bytes_are_reported_with_their_field() -> None:
     schema = Schema(1, AVRO, json.dumps(record("R", ("a", "int"), ("b", record("In", ("c", "int"), ("d", "string"))))))
-    assert decode({1: schema}, 1, [framed(1, b"\2\2\x08ab")])[2][0].startswith("schema 1: field b.d: EOFError")
+    assert decode({1: schema}, 1, [framed(1, b"\2\2\x08ab")])[2][0] == "schema 1: field b.d: the value ends too early"
 
 
 def test_field_aliases() -> None:

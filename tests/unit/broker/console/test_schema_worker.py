@@ -90,8 +90,8 @@ def test_all_formats_in_one_process_that_starts_when_needed(make_worker, schemas
 def test_values_that_are_too_large_or_too_deep(make_worker, schemas):
     cases = {
         framed(4, b""): "take no bytes",
-        framed(5, bytes(10_000)): "EOFError",
-        framed(6, HUGE_COUNT + bytes(10_000)): "EOFError",
+        framed(5, bytes(10_000)): "ends too early",
+        framed(6, HUGE_COUNT + bytes(10_000)): "ends too early",
         framed(7, HUGE_COUNT): "take no bytes",
         framed(6, b"\x80\x80\x10" + bytes(2**17 + 1)): "more than 100000 elements",
         framed(3, b'"' + b"a" * 2**20 + b'"'): "larger than 1048576 bytes",
