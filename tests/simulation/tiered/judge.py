@@ -312,7 +312,8 @@ class Judge:
         for node in tree.stored:
             if node in stored or (node.end <= start and tree.is_deletable(node, now_ms)):
                 continue
-            if not (is_disabled or (self.may_cut and (node.is_lost or node not in history))):
+            # An upload beside DeleteRecords has no epochs for the deleted offsets, so a cut cannot match them.
+            if not (is_disabled or (self.may_cut and (node.is_lost or node.is_released or node not in history))):
                 invariant = Invariant.JUSTIFIED_START if node.end <= start else Invariant.REMOTE_HISTORY
                 self.broken(invariant, f"{name} drops {node} without a reason")
             node.is_lost = is_cut = True
