@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from operator import gt
 from threading import RLock
 
 from odradek.log.config import MAX_INT64, LogConfig
@@ -315,7 +316,7 @@ class LogSegment:
         self.offset_index.append(last_offset, position)
         try:
             self.time_index.maybe_append(largest.timestamp, largest.offset)
-        except OSError:
+        except (OSError, LogError):
             self.offset_index.drop_last()
             raise
         self.bytes_since_last_index_entry = 0
@@ -519,8 +520,10 @@ class LogSegment:
 
     def add_closing_time_entry(self) -> None:
         """The last entry of the time index becomes the segment's largest timestamp."""
-        largest = self.max_timestamp
-        self.time_index.maybe_append(largest.timestamp, largest.offset, skip_full_check=True)
+        largest, index = self.max_timestamp, self.time_index
+        while index.entries and any(map(gt, index.last_entry(), largest)):  # it has changed on the disk
+            index.drop_last()
+        index.maybe_append(largest.timestamp, largest.offset, skip_full_check=True)
 
     def flush(self) -> bool:
         """fsync all files that need it; returns whether the log did. Raises `OSError`."""

@@ -26,6 +26,8 @@ from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
+from odradek.log.partition._damage import suspect
+from odradek.log.partition._inspection import stored_epoch
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._stored_checks import is_complete
 from odradek.log.records.batch import Buffer
@@ -117,6 +119,21 @@ class FollowerCuts:
                 break
             offset = target
         return offset
+
+    def doubt_last_epoch(self, log: PartitionLog) -> bool:
+        """For a log whose latest leader epoch is above the leader's. True if that is taken for damage.
+
+        No checksum covers a batch's epoch, and a start believes that of the last one. If no other batch has it, the
+        scrub finds the batch contradicted by the earlier epoch, and the repair sets it aside.
+        """
+        cache = log.leader_epoch_cache
+        with log.io(f"checking the last leader epoch of {log.topic_partition}"), log.lock:
+            start = cache.entries[-1].start_offset
+            if stored_epoch(log.local.segments, start) != (cache.latest_epoch, log.log_end_offset - 1):
+                return False
+            cache.truncate_from_end(start)
+        suspect(log, start)
+        return True
 
     def start_over(self, partition: Partition, log: PartitionLog, leader_start: int, recorded_start: int) -> None:
         """The leader's log starts after this one ends. `recorded_start` is negative unless it differs from that."""

@@ -478,6 +478,11 @@ class ReplicaFetcher:
             offset = max(leader_start, log.log_end_offset)
             if leader_start > log.log_end_offset:
                 self._cuts.start_over(partition, log, leader_start, recorded_start)
+            elif (latest := log.latest_epoch or 0) > epoch and not self._cuts.doubt_last_epoch(log):
+                if self._failures.is_new(tp, latest):
+                    logger.error("%s: this replica has leader epoch %d, but the leader is in %d", tp, latest, epoch)
+                self._delay(tp)
+                return
             self._restart_at(tp, state, partition.log or log, offset, lag=max(0, leader_end - offset))
 
     @contextmanager

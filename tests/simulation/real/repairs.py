@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from odradek.broker.replication._peers import Peers
 from odradek.controller.config import ControllerConfig
 from odradek.log.partition._damage import Damage, damage_of, report_damage
+from odradek.log.records.batch import LOG_OVERHEAD
 from odradek.log.records.record import iter_records
 from odradek.network.protocol._replica_tags import MARK, GivenUp, GiveUp, HeldBack, carried, tags_of
 from odradek.network.protocol.errors import ErrorCode
@@ -198,6 +199,33 @@ def a_damaged_leader_resigns_and_fetches_one_batch(site):
         raise InvariantBroken(Invariant.KEPT_COPIES, "the damaged bytes are gone")
     assert [len(each) for each in fetched] == [len(bad)]
     assert site.cluster.state_of(TABLE).leader_epoch == 0
+
+
+@script
+def a_follower_repairs_a_raised_leader_epoch_in_its_last_batch(site):
+    _begin(site)
+    site.stop(3)
+    path = [each for each in site.files(3, EVENTS, "*.log") if each.stat().st_size][-1]
+    data = bytearray(path.read_bytes())
+    data[-_batches(site, 3)[-1].size_in_bytes + LOG_OVERHEAD] ^= 0x20
+    site.overwrite(path, data)
+    site.start(3)
+    site.check_all()
+
+
+@script
+def a_raised_entry_of_the_active_time_index_stops_no_append(site):
+    _begin(site)
+    while not site.log(1).active_segment.time_index.entries:
+        site.write(1)
+    index = site.log(1).active_segment.time_index
+    path = site.files(1, EVENTS, "*.timeindex")[-1]
+    data = bytearray(path.read_bytes())
+    data[(index.entries - 1) * index.ENTRY_SIZE + 1] ^= 1
+    site.overwrite(path, data)
+    site.wait_repaired([1])
+    site.write(4)
+    site.check_all()
 
 
 @script
