@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import mmap
 import os
+from contextlib import suppress
 from functools import lru_cache
 from threading import RLock
 from typing import ClassVar
@@ -79,6 +80,12 @@ class IndexFile(MovableFile):
     def length(self) -> int:
         """The file's length, preallocated tail included."""
         return self._length
+
+    def _is_cut(self) -> bool:
+        """Whether the file has become shorter than it was written, so that it cannot be mapped. Raises `OSError`."""
+        with self._lock, suppress(FileNotFoundError):
+            return watched(os.stat, self.path).st_size < self._length
+        return False
 
     def resize(self, size: int) -> None:
         """Set the file's length to `size` rounded down to whole entries; entries are kept, so never below them."""

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from odradek.log.files._batch_scan import Broken, Intact
 from odradek.log.files._seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
 from odradek.log.files.checkpoint import fsync_directory
+from odradek.log.files.names import INDEX_SUFFIX, TIME_INDEX_SUFFIX
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.partition._damage import change_damage
@@ -94,6 +95,7 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None, has_wr
         if state.segment is None or state.is_offline or not offsets:
             return None
         size = state.segment.size
+    indexes = {INDEX_SUFFIX: state.segment.offset_index, TIME_INDEX_SUFFIX: state.segment.time_index}
     try:
         expected = Expected(
             offsets,
@@ -104,6 +106,7 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None, has_wr
             has_wrong_aborts or not state.segment.txn_index.is_unchanged,
             log.leader_epoch_cache.epoch_at,
             log.config.index_interval_bytes,
+            [suffix for suffix, index in indexes.items() if index._is_cut()],
         )
         check = SegmentCheck(state.directory, expected, read_at)
         yield from check.steps()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import zlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -43,6 +43,8 @@ class Expected:
     """An open log has found that the transaction index is not as it wrote it."""
     epoch_at: EpochAt = lambda offset: None
     index_interval_bytes: int = 4096
+    cut_indexes: Collection[str] = ()
+    """The suffixes of those that are shorter than an open log wrote them. Their remaining entries may be true."""
 
 
 class SegmentCheck:
@@ -119,6 +121,8 @@ class SegmentCheck:
             if index is aborts and (seal is not None or expected.has_changed_aborts):
                 is_right = is_vouched or content == (stored[suffix] or b"")
                 fault = "" if is_right else fault or "has changed since it was written"
+            if suffix in expected.cut_indexes:
+                fault = fault or "is shorter than it was written"
             if fault:
                 self.faults[suffix] = fault
             if fault or (self.damage and index is offsets):

@@ -16,6 +16,7 @@ from odradek.log.management.manager import LogManager, LogManagerSettings
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.validation import AppendOrigin
@@ -323,6 +324,25 @@ def test_a_lost_file_of_an_empty_segment_is_created_again(tmp_path, is_active, s
     assert (found.items() > records.items(), passed, log.damage) == (True, set(), ())
     broker.manager.shutdown()
     assert errors(tmp_path) == []
+
+
+@pytest.mark.parametrize("kept", [0, 1])
+@pytest.mark.parametrize("is_active", [False, True])
+@pytest.mark.parametrize("name", ["offset_index", "time_index"])
+def test_an_index_that_loses_whole_entries_under_an_open_log_is_usable_again(tmp_path, name, is_active, kept):
+    broker = Broker(tmp_path)
+    broker.write(8)
+    while not getattr(broker.log.active_segment, name).entries:
+        append_as_leader(broker.log, build_batch([Record(0, 2000, b"key", b"value")]), 9, AppendOrigin.CLIENT)
+    broker.log.update_high_watermark(broker.log.log_end_offset)
+    records = broker.consume()
+    segment = broker.log.active_segment if is_active else broker.log.segments[1]
+    index = getattr(segment, name)
+    os.truncate(index.path, kept * index.ENTRY_SIZE)
+    broker.scrub()
+    assert broker.consume() == records
+    assert fetch_offset_by_timestamp(broker.log, 1005).timestamp == 1005
+    assert getattr(segment, name).lookup(2**40) == getattr(segment, name).last_entry()
 
 
 @pytest.mark.parametrize("is_running", [False, True])
