@@ -95,7 +95,7 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None, has_wr
         if state.segment is None or state.is_offline or not offsets:
             return None
         size = state.segment.size
-    indexes = {INDEX_SUFFIX: state.segment.offset_index, TIME_INDEX_SUFFIX: state.segment.time_index}
+    indexes = (INDEX_SUFFIX, state.segment.offset_index), (TIME_INDEX_SUFFIX, state.segment.time_index)
     try:
         expected = Expected(
             offsets,
@@ -106,7 +106,7 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None, has_wr
             has_wrong_aborts or not state.segment.txn_index.is_unchanged,
             log.leader_epoch_cache.epoch_at,
             log.config.index_interval_bytes,
-            [suffix for suffix, index in indexes.items() if index._is_cut()],
+            [suffix for suffix, index in indexes if index._is_cut()],
         )
         check = SegmentCheck(state.directory, expected, read_at)
         yield from check.steps()
