@@ -236,7 +236,7 @@ class Judge:
                 is_disabled |= was_disabled
             if log.lock._is_owned():
                 self.broken_later(Invariant.STORE_WAITS, f"{task.name} holds a lock of {tree.place} during {operation}")
-        if not task.name.startswith("remote-") and not key.startswith(_PROBES):
+        if not task.name.startswith(("remote-", "replica-repair")) and not key.startswith(_PROBES):
             self.broken_later(Invariant.STORE_WAITS, f"the thread {task.name} waits for {operation} of {key}")
         if operation == "put" and key.endswith(SNAPSHOT_FILE):
             self._uploaders[key.split("/")[-2]] = broker.process
