@@ -82,12 +82,13 @@ class LoadChecks:
         if is_at_its_end and self._has_sound_files(segment, end, names):
             return False
         check = self._check(segment, MAX_INT64)
-        if check.damage and _end_of(check) > limit:  # only old brokers wrote such offsets, in intact segments
+        # Only old brokers wrote such offsets, in intact segments that can be split.
+        if _end_of(check) > limit and (check.damage or check.intact[0][1].start >= limit):
             check = self._check(segment, limit)
         if _end_of(check) > recovery_point > base:
             # Either the checkpoint is an old one, and a batch ends there, or the last batch's offset has changed.
             bounded = self._check(segment, recovery_point)
-            if _end_of(bounded) < recovery_point and len(bounded.intact) >= len(check.intact):
+            if _end_of(bounded) < recovery_point and (not check.damage or len(bounded.intact) >= len(check.intact)):
                 check = bounded
         size, end = check.intact[-1][0].stop if check.intact else 0, _end_of(check)
         is_cut = size < segment.size

@@ -155,6 +155,8 @@ class _Scan:
                     f"offset {last} does not follow offset {self.previous}: offsets in a segment must increase"
                 )
             if last - base_offset > MAX_RELATIVE_OFFSET:
+                if self._is_in_tail and start + at == 0:  # no split would help
+                    raise CorruptRecordError(f"offset {last} does not fit a segment that begins at {base_offset}")
                 raise SegmentOffsetOverflowError(base_offset, last)
             if timestamp > self.max_timestamp:
                 self.max_timestamp, self.offset_of_max_timestamp = timestamp, last

@@ -326,6 +326,27 @@ def test_a_lost_file_of_an_empty_segment_is_created_again(tmp_path, is_active, s
     assert errors(tmp_path) == []
 
 
+@pytest.mark.parametrize(
+    ("bit", "lost"), [(4, ""), (32, ""), (32, "recovery-point-offset-checkpoint"), (32, ".*_cleanshutdown")]
+)
+def test_a_raised_offset_of_the_active_segments_only_batch_is_not_believed(tmp_path, bit, lost):
+    broker = Broker(tmp_path)
+    broker.write(2)
+    records, segment = broker.consume(), broker.log.roll()
+    append_as_leader(broker.log, build_batch([Record(0, 2000, b"key", b"value")]), 0, AppendOrigin.CLIENT)
+    broker.settle()
+    broker.manager.shutdown()
+    path = Path(segment.path)
+    damaged = (segment.base_offset + (1 << bit)).to_bytes(8) + path.read_bytes()[8:]
+    path.write_bytes(damaged)
+    for each in tmp_path.glob(lost) if lost else ():
+        each.unlink()
+    broker.start()
+    assert (broker.log.log_end_offset, broker.consume()) == (segment.base_offset, records)
+    is_torn_write = "cleanshutdown" in lost
+    assert [each.read_bytes() for each in path.parent.glob("*.salvaged")] == ([] if is_torn_write else [damaged])
+
+
 @pytest.mark.parametrize("kept", [0, 1])
 @pytest.mark.parametrize("is_active", [False, True])
 @pytest.mark.parametrize("name", ["offset_index", "time_index"])
