@@ -168,6 +168,8 @@ class Member:
         joined = eventually(lambda: not (found := wire.call(broker, join, 3)).error_code and found, "the join")
         self._id = {"group_id": self.group, "generation_id": joined.generation_id, "member_id": joined.member_id}
         assert not wire.call(broker, SyncGroupRequest(**self._id), 2).error_code
+        # That response is sent under the group's lock, and a commit that finds the lock taken leaves the event loop.
+        assert wire.call(broker, DescribeGroupsRequest(groups=[self.group]), 3).groups[0].group_state == "Stable"
 
     def beat(self):
         assert wire.call(self._broker, HeartbeatRequest(**self._id), 2).error_code == ErrorCode.NONE
