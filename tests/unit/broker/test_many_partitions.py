@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import gc
+import multiprocessing
 import os
 import tracemalloc
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -87,25 +89,21 @@ def test_no_partition_waits_for_a_disk_and_the_cost_of_each_is_the_same(
 
 
 LIMIT_BYTES = 4200
-"""4,000 were counted with CPython 3.11, and 100 more in a process that has run other tests."""
+"""4,000 were counted with CPython 3.11."""
 
 
-def test_an_idle_partition_takes_so_much_of_a_broker_and_no_more(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def bytes_of_each(directory: Path) -> float:
     """As a replica, objects of Python alone: not the metadata of the cluster, nor what the controller knows."""
-    broker = LeadingBroker(tmp_path)
-    with monkeypatch.context() as patched:
-        counted = Counted(patched, "fsync")
-        gc.collect()
-        tracemalloc.start()
-        try:
-            before = tracemalloc.get_traced_memory()[0]
-            lead_many(broker, counted, 500)
-            broker.scheduler.tick()
-            gc.collect()
-            each = (tracemalloc.get_traced_memory()[0] - before) / 500
-        finally:
-            tracemalloc.stop()
-    broker.manager.log_manager.shutdown()
-    assert each < LIMIT_BYTES
+    broker = LeadingBroker(directory)
+    gc.collect()
+    tracemalloc.start()
+    lead_many(broker, Counted(pytest.MonkeyPatch()), 500)
+    broker.scheduler.tick()
+    gc.collect()
+    return tracemalloc.get_traced_memory()[0] / 500
+
+
+def test_an_idle_partition_takes_so_much_of_a_broker_and_no_more(tmp_path: Path) -> None:
+    """In a new process: what other tests have left in this one changes the count by up to a tenth."""
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        assert 0 < pool.submit(bytes_of_each, tmp_path).result() < LIMIT_BYTES
