@@ -35,6 +35,11 @@ class Seal(NamedTuple):
     headers: int = UNKNOWN
     """The CRC-32 of the batches' header fields that their own checksums do not cover. The first check adds it."""
 
+    @classmethod
+    def of_loss(cls, end_offset: int) -> Seal:
+        """For a segment of which only the end is known."""
+        return cls(UNKNOWN, end_offset, UNKNOWN, -1)
+
 
 def is_seal(name: str) -> bool:
     return name.endswith(SEAL_SUFFIX) and is_of_segment(name)

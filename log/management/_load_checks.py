@@ -56,7 +56,7 @@ class LoadChecks:
         unseal(self._directory, [offset_of(name) for name in names if is_seal(name) and offset_of(name) not in closed])
         for base in lost:
             if base not in self._seals:
-                self._seals[base] = Seal(UNKNOWN, closed[base], UNKNOWN, -1)
+                self._seals[base] = Seal.of_loss(closed[base])
                 write_seal(self._directory, base, self._seals[base])
             sync_seals(self._directory, [base])  # once the file is there, nothing else shows the loss
             Path(offset_file(self._directory, base, LOG_SUFFIX)).touch()
@@ -66,7 +66,7 @@ class LoadChecks:
         base = segment.base_offset
         seal = self._seals.get(base)
         if seal is None and any((each.segment, each.last_offset + 1) == (base, end_offset) for each in self._recorded):
-            seal = Seal(UNKNOWN, end_offset, UNKNOWN, -1)  # or its lost end would pass for compaction
+            seal = Seal.of_loss(end_offset)  # or its lost end would pass for compaction
             write_seal(self._directory, base, seal)
         is_as_sealed = seal is None or (seal.size, seal.max_timestamp) == (segment.size, segment.max_timestamp[0])
         if not (is_as_sealed and self._has_sound_files(segment, end_offset, names)):

@@ -25,7 +25,7 @@ from odradek.log.cleaner.swap import replace_segments
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files._batch_scan import intact_in
-from odradek.log.files._seals import UNKNOWN, Seal, unseal, write_seal
+from odradek.log.files._seals import Seal, unseal, write_seal
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.names import CLEANED_SUFFIX, SWAP_SUFFIX
@@ -98,7 +98,7 @@ def record_loss(log: PartitionLog, offset: int) -> None:
     with log.io("recording damage"), log.lock, log.files_lock:
         if not gap or segments.floor(gap.start) is not before or segments.get(gap.stop) is None:
             return
-        write_seal(log.directory, gap.start, Seal(UNKNOWN, gap.stop, UNKNOWN, -1))
+        write_seal(log.directory, gap.start, Seal.of_loss(gap.stop))
         if gap.start != check.base_offset:
             lost = log.local.new_segment(gap.start)
             lost.become_inactive()
