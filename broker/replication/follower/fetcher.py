@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from odradek.broker.config.versions import MetadataVersion
 from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
+from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import FetchStates, Wanted
 from odradek.broker.replication.follower.fetcher_metrics import FetcherLagMetrics
@@ -105,7 +106,8 @@ class ReplicaFetcher:
         self._version = side.version
         self._on_high_watermark = side.on_high_watermark
         self._rebuilds = side.rebuilds
-        self._cuts = FollowerCuts(leader, side.report, side.on_set_aside)
+        self._truncation = Truncation(leader, side.report, side.on_set_aside)
+        self._cuts = FollowerCuts(leader, self._truncation, side.on_set_aside)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._failed = failed
         self._clock = clock
@@ -303,7 +305,7 @@ class ReplicaFetcher:
         target = truncation_target(log, state.fetch_offset, leader)
         is_cut = False
         with self._asking_leader(tp, state.current_leader_epoch):
-            is_cut = self._cuts.truncate(partition, log, target.offset, leader_high_watermark)
+            is_cut = self._truncation.truncate(partition, log, target.offset, leader_high_watermark)
         if not is_cut:
             self._delay(tp)
             return
@@ -465,7 +467,7 @@ class ReplicaFetcher:
             leader_end = self._leader.offset(tp, LATEST, epoch)
             if leader_end < log.log_end_offset:
                 end = log.log_end_offset
-                if not self._cuts.truncate(partition, log, leader_end, -1):
+                if not self._truncation.truncate(partition, log, leader_end, -1):
                     self._delay(tp)
                     return
                 logger.warning(
@@ -478,7 +480,7 @@ class ReplicaFetcher:
             offset = max(leader_start, log.log_end_offset)
             if leader_start > log.log_end_offset:
                 self._cuts.start_over(partition, log, leader_start, recorded_start)
-            elif (latest := log.latest_epoch or 0) > epoch and not self._cuts.doubt_last_epoch(log):
+            elif (latest := log.latest_epoch or 0) > epoch and not self._truncation.doubt_last_epoch(log):
                 if self._failures.is_new(tp, latest):
                     logger.error("%s: this replica has leader epoch %d, but the leader is in %d", tp, latest, epoch)
                 self._delay(tp)

@@ -8,6 +8,7 @@ from pathlib import Path
 from odradek.broker.replication import become_leader_or_follower, replica_manager
 from odradek.broker.replication._completeness import Completeness
 from odradek.broker.replication.follower._cuts import FollowerCuts
+from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.isr import changes
 from odradek.broker.replication.log_dirs import _doubts
 from odradek.controller import context
@@ -121,7 +122,7 @@ def a_leader_ignores_that_its_directory_has_failed(patch):
 
 @mutation(Invariant.DURABILITY, a_follower_with_the_committed_records_takes_over)
 def followers_obey_any_leader(patch):
-    patch.setattr(FollowerCuts, "_disputes", lambda self, partition, log, offset, leader_high_watermark: False)
+    patch.setattr(Truncation, "disputes", lambda self, partition, log, offset, leader_high_watermark: False)
 
 
 @mutation(Invariant.DURABILITY, a_false_high_watermark_deposes_nobody_who_has_committed_more)
@@ -191,5 +192,5 @@ def the_file_of_leader_epochs_is_believed(patch):
 @mutation(Invariant.KEPT_COPIES, an_unclean_election_deletes_nothing_above_a_stale_high_watermark)
 def nothing_above_the_high_watermark_is_set_aside(patch):
     patch.setattr(
-        FollowerCuts, "_cut_above_high_watermark", lambda self, partition, log, offset: partition.truncate_to(offset)
+        Truncation, "_cut_above_high_watermark", lambda self, partition, log, offset: partition.truncate_to(offset)
     )
