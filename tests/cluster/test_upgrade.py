@@ -11,16 +11,19 @@ import shutil
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 import odradek
 from odradek.dev.processes import free_ports
+from odradek.log._remote.folder import FolderStore
+from odradek.log._remote.intent import load_intent
+from odradek.log._remote.layout import clusters, places
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.records.record import iter_records
 from tests.support import release_data as data
 from tests.support.batches import iter_batches
-from tests.support.cluster import KAFKA4, ROOT, Cluster, running_cluster
+from tests.support.cluster import CLOCK, KAFKA4, ROOT, Cluster, running_cluster
 from tests.support.coordinators import GROUP, INTERNAL, coordinator_of
 from tests.support.offset_requests import commit_offset, fetch_offset
 from tests.support.polling import eventually
@@ -32,6 +35,7 @@ from tests.support.releases import (
     JAVA_RELEASE,
     KAFKA4_RELEASE,
     RELEASES,
+    SEALED_RELEASE,
     TIERED_RELEASE,
     checksums,
     data_of,
@@ -62,6 +66,8 @@ def check_contents(bootstrap, release=JAVA_RELEASE):
     expected |= {"__consumer_offsets": 2, "__transaction_state": 2}
     if release in since(TIERED_RELEASE):
         expected |= {data.TIERED: 1, "_schemas": 1}
+    if release in since(SEALED_RELEASE):
+        expected[data.TRIMMED] = 1
 
     def in_sync():
         topics = admin.list_topics(timeout=TIMEOUT_S).topics.values()
@@ -161,6 +167,34 @@ def test_stored_offsets_belong_to_the_topic_with_their_id(tmp_path, release, is_
         with running_cluster(["odradek"] * data.BROKERS, directory, zookeeper, settings) as cluster:
             found = {group: fetch_offset(cluster, group, "orders") for group in data.GROUP_OFFSETS}
     assert found == (dict.fromkeys(data.GROUP_OFFSETS, -1) if is_recreated else data.GROUP_OFFSETS)
+
+
+@pytest.mark.parametrize("release", since(SEALED_RELEASE))
+def test_seals_recorded_starts_and_eligible_replicas_still_count(tmp_path, release):
+    """Each is all that shows its fact: the checkpoints of the log start are gone, and so is a segment's end."""
+    directory = data_of(release, tmp_path / "data")
+    arguments = ["zookeeper", "--port=0", f"--data-dir={directory / 'zookeeper'}"]
+    with serving(ROOT, tmp_path / "log", *arguments) as zookeeper, zookeeper_client(zookeeper) as client:
+        stored = json.loads(client.get(f"/brokers/topics/{data.TRIMMED}/partitions/0/state/eligible")[0])
+    [eligible] = stored["eligible"]
+    shutil.rmtree(directory / f"broker-{1 - eligible}" / "data" / f"{data.TRIMMED}-0")
+    for checkpoint in directory.glob("broker-*/data/log-start-offset-checkpoint"):
+        checkpoint.unlink()
+    shortened, whole = (directory / f"broker-{number}/data/orders-0/{0:020d}.log" for number in range(data.BROKERS))
+    os.truncate(shortened, next(iter_batches(whole.read_bytes())).size_in_bytes)
+    with odradek.Cluster(data.BROKERS, data.SETTINGS, data_dir=directory) as cluster:
+        kept = read(cluster.bootstrap_servers, data.TRIMMED, start=OFFSET_BEGINNING)
+        assert kept == data.ORDERS[data.TRIMMED_START :]
+        eventually(lambda: shortened.exists() and shortened.read_bytes() == whole.read_bytes())
+
+
+@pytest.mark.parametrize("release", since(SEALED_RELEASE))
+def test_the_intent_of_a_tiered_partition_is_read(tmp_path, release):
+    store = FolderStore(data_of(release, tmp_path) / "remote-store", CLOCK, 10_000)
+    [place] = places(store, *clusters(store))
+    intent = load_intent(store, place).intent
+    assert (intent.log_start_offset, intent.settings["remote.storage.enable"]) == (0, "true")
+    assert intent.end_offset >= data.UPLOADED
 
 
 def container_log_dirs(volume, **environment):

@@ -22,7 +22,7 @@ from tests.spark.tables import (
 from tests.spark.test_table import job, kind  # noqa: F401
 from tests.spark.topics import make_topic
 from tests.support.paths import ROOT
-from tests.support.releases import KAFKA4_RELEASE, TIERED_RELEASE, since, source_of
+from tests.support.releases import KAFKA4_RELEASE, SEALED_RELEASE, TIERED_RELEASE, since, source_of
 
 # ruff: noqa: F811
 
@@ -148,6 +148,7 @@ def test_tables_and_checkpoints_of_a_release_continue(job, kind, cluster, tmp_pa
             written = [each for name in ("_delta_log", "metadata") for each in pipeline.path.glob(f"{name}/*.json")]
             assert written
             assert any("odradek.offsets" in each.read_text() for each in written) == (release in since(TIERED_RELEASE))
+            assert any("odradek.contract" in each.read_text() for each in written) == (release in since(SEALED_RELEASE))
         cases["restored"].save_checkpoint()
         cases["restored"].produce(1, -2)
         released.run(*cases["restored"].command)

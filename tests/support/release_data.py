@@ -2,6 +2,7 @@
 
 The fixture is the data directory of `odradek dev` with two brokers, plus a Spark archive and its checkpoint.
 From `TIERED_RELEASE` on, it also has a tiered topic with its store, and the topic of the schema registry.
+From `SEALED_RELEASE` on, it has a topic whose start DeleteRecords has moved, and whose replicas are eligible leaders.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports
 from tests.support.cluster import CLOCK
 from tests.support.registry import Rest, avro
-from tests.support.releases import FIXTURES, TIERED_RELEASE, serving, since, source_of
+from tests.support.releases import FIXTURES, SEALED_RELEASE, TIERED_RELEASE, serving, since, source_of
 from tests.support.tiering import QUICK, TIERED_TOPIC
 from tests.support.workload import CODECS
 
@@ -51,6 +52,7 @@ HISTORY_END = 110
 HISTORY = [(offset, b"key-%d" % offset, b"%01000d" % offset) for offset in range(HISTORY_END) if offset % 11 < 10]
 COMMITTED_HISTORY = [record for record in HISTORY if record[0] // 11 % 3 != 1]
 UPLOADED = 80  # offsets of `TIERED` that are in the store only
+TRIMMED, TRIMMED_START = "trimmed", 75  # has `ORDERS`, and starts inside a segment
 # Subject, type, canonical schema and references, in the order of their ids.
 SCHEMAS = [
     ("orders-value", "AVRO", avro("Order", "id", "note"), []),
@@ -69,12 +71,12 @@ SCHEMAS = [
 _GENERATED = {"server.properties", "broker.log", "zookeeper.log", "registry.log", "zoo.cfg", "log4j2.properties"}
 
 
-def read(bootstrap, topic, partition=0, isolation="read_committed"):
-    """Offset, key and value of every record of a partition."""
+def read(bootstrap, topic, partition=0, isolation="read_committed", start=0):
+    """Offset, key and value of the records of a partition."""
     settings = {"enable.partition.eof": True, "enable.auto.commit": False, "check.crcs": True, "fetch.wait.max.ms": 10}
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "-", "isolation.level": isolation, **settings})
     try:
-        consumer.assign([TopicPartition(topic, partition, 0)])
+        consumer.assign([TopicPartition(topic, partition, start)])
         records = []
         while not (message := consumer.poll(TIMEOUT_S)).error():
             records.append((message.offset(), message.key(), message.value()))
@@ -151,6 +153,18 @@ def _write_history(bootstrap, data):
     assert wait_until(lambda: is_uploaded(data, UPLOADED), CLOCK, 120_000)
 
 
+def _write_trimmed(bootstrap):
+    admin = AdminClient({"bootstrap.servers": bootstrap})
+    config = TOPICS["orders"][1] | {"min.insync.replicas": str(BROKERS), "segment.bytes": "2048"}
+    admin.create_topics([NewTopic(TRIMMED, 1, BROKERS, config=config)])[TRIMMED].result()
+    producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "batch.num.messages": 10})
+    for _, key, value in ORDERS:
+        producer.produce(TRIMMED, value, key)
+    assert producer.flush(TIMEOUT_S) == 0
+    for future in admin.delete_records([TopicPartition(TRIMMED, 0, TRIMMED_START)]).values():
+        future.result()
+
+
 def _write_schemas(registry):
     for subject, kind, schema, references in SCHEMAS:
         registry.register(subject, schema, schemaType=kind, references=references)
@@ -195,6 +209,8 @@ def main(release):
             if is_tiered:
                 _write_history(bootstrap, data)
                 _write_schemas(Rest(re.search(r"ready: .*(http://\S+)", log.read_text())[1]))
+            if release in since(SEALED_RELEASE):
+                _write_trimmed(bootstrap)
             _write_offsets_and_transactions(bootstrap)
         FIXTURES.mkdir(exist_ok=True)
         _pack(data, FIXTURES / f"{release}.tar.xz")

@@ -25,7 +25,9 @@ EMBEDDED_RELEASE = "b436027"
 KAFKA4_RELEASE = "ebe500a"
 # The first with tiered storage, a schema registry, topic ids in offsets, and offsets in the commits of a table.
 TIERED_RELEASE = "a8363a9"
-RELEASES = [JAVA_RELEASE, EMBEDDED_RELEASE, KAFKA4_RELEASE, TIERED_RELEASE]
+# The first with seals, recorded log starts, eligible replicas, intents in the store, and table contracts.
+SEALED_RELEASE = "3dfb127"
+RELEASES = [JAVA_RELEASE, EMBEDDED_RELEASE, KAFKA4_RELEASE, TIERED_RELEASE, SEALED_RELEASE]
 FIXTURES = GOLDEN / "releases"
 
 
