@@ -87,31 +87,27 @@ nav:
       - Share groups: concepts/share-groups.md
       - Transactions: concepts/transactions.md
       - Durability and delivery: concepts/reliability.md
+      - Glossary: concepts/glossary.md
   - Operations:
       - Production checklist: operations/production.md
       - Troubleshooting: operations/troubleshooting.md
       - Container image: operations/image.md
       - Embedded ZooKeeper: operations/zookeeper.md
-      - Storage recovery: operations/storage-recovery.md
-      - A disk that hangs: operations/hung-disks.md
       - Tiered storage: operations/tiered-storage.md
-      - Recovering tiered topics: operations/tiered-recovery.md
       - Runbooks:
           - Overview: operations/README.md
-          - Rolling restart and upgrade: operations/rolling-restart.md
+          - Rolling restart: operations/rolling-restart.md
           - Upgrading: operations/upgrading.md
           - Replacing a broker or its data: operations/replacing-a-broker.md
-          - Replacing a disk: operations/replacing-a-disk.md
+          - Storage and recovery: operations/storage-recovery.md
           - Adding and removing brokers: operations/growing-and-shrinking.md
           - Reassigning partitions: operations/moving-partitions.md
-          - Recovering from an unclean shutdown: operations/unclean-shutdown.md
           - ZooKeeper outage or data loss: operations/lost-zookeeper.md
           - Backup and restore: operations/backup-and-restore.md
   - Monitoring:
       - Health checks: monitoring/health.md
       - Web console: monitoring/console.md
-      - Metrics: monitoring/metrics.md
-      - Dashboards: monitoring/dashboards.md
+      - Metrics and dashboards: monitoring/metrics.md
       - Client metrics: monitoring/client-telemetry.md
       - Logging: monitoring/logging.md
   - Security:
@@ -150,6 +146,7 @@ nav:
       - Configuration: reference/configuration.md
       - Commands: reference/commands.md
       - Error messages: reference/errors.md
+      - Metrics: reference/metrics.md
       - Kafka APIs: reference/apis.md
       - Python API: reference/python.md
       - Moving from testcontainers: reference/testcontainers.md
@@ -160,6 +157,7 @@ nav:
   - Development:
       - Architecture: development/architecture.md
       - Code tour: development/tour.md
+      - Protocols and formats: development/internals.md
       - Contributing: development/contributing.md
       - Running the tests: development/testing.md
       - Simulation: development/simulation.md

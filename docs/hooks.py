@@ -17,7 +17,14 @@ PAGES = {
     "reference/changelog.md": "CHANGELOG.md",
 }
 """Pages of the site, and the file at the root that each shows."""
-MOVED = {"operations/lost-data-directory.md": "replacing-a-broker.md"}
+MOVED = {
+    "monitoring/dashboards.md": "metrics.md",
+    "operations/hung-disks.md": "storage-recovery.md",
+    "operations/lost-data-directory.md": "replacing-a-broker.md",
+    "operations/replacing-a-disk.md": "storage-recovery.md",
+    "operations/tiered-recovery.md": "storage-recovery.md",
+    "operations/unclean-shutdown.md": "storage-recovery.md",
+}
 """Earlier pages, and the page beside each that has its content."""
 
 

@@ -15,7 +15,7 @@ All in lower case, what Prometheus does not allow as `_`; the MBean's other prop
 MBean of attributes in Kafka (`type=socket-server-metrics`) has the attribute's name at the end.
 
 A client's quota is also shown as `kafka_server_quota_name`. Where the exporter's form conflicts with the default one,
-`as_exporter` selects it; docs/monitoring/dashboards.md lists the differences.
+`as_exporter` selects it; docs/reference/metrics.md lists the differences.
 """
 
 from __future__ import annotations

@@ -314,7 +314,7 @@ def test_an_unclean_election_ends_a_wait_and_the_records_given_up_are_set_aside(
     assert (sorted(wait["awaited"]), wait["fallback"], wait["fallback_end_offset"]) == ([0, 1], 2, 20)
     told = f"CRITICAL: {wait['text']}"
     assert told in run("cluster", "health", *server).out.splitlines()
-    assert told in (ROOT / "docs" / "operations" / "unclean-shutdown.md").read_text().replace("\n", " ")
+    assert told in (ROOT / "docs" / "operations" / "storage-recovery.md").read_text().replace("\n", " ")
     assert run("topics", "describe", TOPIC, *server).out.endswith("\tIsr: 1\tElr: 0\tLastKnownElr: \n")
     done = run(*wait["text"].split("`")[1].split()[1:], *server)
     assert done.code == 0, done

@@ -92,7 +92,7 @@ def comparable(samples):
 
 
 def is_documented_gap(name, labels, theirs):
-    """The section "Series without a counterpart" of docs/monitoring/dashboards.md."""
+    """The section "Series without a counterpart" of docs/monitoring/metrics.md."""
     if name.startswith("kafka_network_requestmetrics_"):
         count = "kafka_network_requestmetrics_totaltimems_count_total"
         return theirs.get((count, frozenset({("request", labels.get("request"))}))) == 0

@@ -1,6 +1,6 @@
 """Metrics after the same load: Apache Kafka's by JMX, Odradek's as Prometheus scrapes them.
 
-`docs/monitoring/metrics.md` is made from the same two brokers; ODRADEK_WRITE_DOCS=1 writes it anew.
+`docs/reference/metrics.md` is made from the same two brokers; ODRADEK_WRITE_DOCS=1 writes it anew.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ from tests.support.versions import versions_without_kafka4
 pytestmark = pytest.mark.without_kafka4
 
 TOPIC = "load"
-PAGE = ROOT / "docs" / "monitoring" / "metrics.md"
+PAGE = ROOT / "docs" / "reference" / "metrics.md"
 BATCH = 10
 PRODUCED, FETCHED, COMMITTED = 7, 5, 3
 

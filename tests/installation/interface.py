@@ -16,6 +16,7 @@ from odradek.broker.console.api.changes import CHANGES
 from odradek.broker.console.room import READERS
 from odradek.cli.main import odradek
 from odradek.spark_jobs.option_table import TABLE, Taken
+from tests.support import metrics_page
 from tests.support.house import PACKAGES
 from tests.support.paths import ROOT
 
@@ -39,7 +40,8 @@ def current():
     found |= {f"spark-option {each.name}" for each in TABLE if each.taken is not Taken.REFUSED}
     found |= {f"route /console/api/{name}" for name in (*READERS, *CHANGES)}
     # tests/contract/test_metrics.py compares this page with a running broker.
-    rows = re.findall(r"^\| `[^|]*` \| (`.*)", (ROOT / "docs" / "monitoring" / "metrics.md").read_text(), re.MULTILINE)
+    mbeans = metrics_page.PAGE.read_text().removesuffix(metrics_page.further_section())
+    rows = re.findall(r"^\| `[^|]*` \| (`.*)", mbeans, re.MULTILINE)
     found |= {f"metric {name}" for row in rows for name in re.findall(r"`(\w+)`", row)}
     found |= {f"metric {name}" for name in dashboard_series()}
     for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
@@ -51,9 +53,8 @@ def current():
 
 
 def dashboard_series():
-    """The series in the tables of docs/monitoring/dashboards.md; tests/contract/test_dashboards.py scrapes each."""
-    page = (ROOT / "docs" / "monitoring" / "dashboards.md").read_text()
-    return set(re.findall(r"^\| `((?:kafka|odradek)_\w+)` \|", page, re.MULTILINE))
+    """The further series of docs/reference/metrics.md; tests/contract/test_dashboards.py scrapes each."""
+    return set(re.findall(r"^\| `((?:kafka|odradek)_\w+)` \|", metrics_page.further_section(), re.MULTILINE))
 
 
 def documented_imports(text):

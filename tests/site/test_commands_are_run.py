@@ -29,10 +29,9 @@ RUN = {
     "docs/operations/lost-zookeeper.md": GUIDE,
     "docs/operations/moving-partitions.md": GUIDE,
     "docs/operations/replacing-a-broker.md": GUIDE,
-    "docs/operations/replacing-a-disk.md": GUIDE,
+    "docs/operations/storage-recovery.md": GUIDE,  # and tests/cluster/test_repairs.py, tests/tiering/test_recoveries.py
     "docs/operations/rolling-restart.md": GUIDE,
     "docs/operations/tiered-storage.md": "tests/tiering/test_switches.py::test_the_set_up_of_the_manual",
-    "docs/operations/unclean-shutdown.md": GUIDE,
     "docs/operations/upgrading.md": GUIDE,
     "docs/command-line/produce-and-consume.md": "tests/operations/test_command_line_pages.py::test_produce_and_consume",
     "docs/command-line/schemas.md": "tests/clients/test_schemas_page.py::test_the_page",
@@ -53,8 +52,6 @@ RUN = {
 
 NOT_RUN = {
     "docs/monitoring/console.md": "tests/console/test_exactness.py runs it with its own topics and export",
-    "docs/operations/storage-recovery.md": "tests/cluster/test_scrub.py and test_repairs.py run them on damaged logs",
-    "docs/operations/tiered-recovery.md": "tests/tiering/test_recoveries.py runs them after each kind of loss",
     "docs/spark/archive.md": "tests/spark/test_archive_restore.py and test_delta.py run them with their own topics",
     "docs/spark/change-data.md": "tests/spark/test_change_data.py runs them with its own topics",
     "docs/spark/mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",

@@ -1,4 +1,4 @@
-"""`docs/monitoring/metrics.md`: every MBean of Apache Kafka and its series here, or why there is none."""
+"""`docs/reference/metrics.md`: every MBean of Apache Kafka and its series here, or why there is none."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from tests.support.mbeans import MBean
 from tests.support.paths import ROOT
 
+PAGE = ROOT / "docs" / "reference" / "metrics.md"
 _CLIENT = "specific to the Java network client"
 _QUOTAS = "throttling uses no queue, and exempt time is not counted"
 # The first pattern that matches the name of a series says why there is none.
@@ -39,28 +40,30 @@ def metrics_page(mbeans: Iterable[MBean], page: str) -> str:
         for (name, _), _ in bean.samples():
             cells[f"`{name}`" if name in shown else f"none: {reason_for_none(name)}"] = None
     table = "".join(f"| `{pattern}` | {', '.join(sorted(rows[pattern]))} |\n" for pattern in sorted(rows))
-    return _HEAD + table + share_section()
+    return _HEAD + table + _from("Share groups")
 
 
 def share_section() -> str:
-    """The end of the page is not generated; tests/contract/test_share_metrics.py compares it with a broker."""
-    return "".join(
-        (ROOT / "docs" / "monitoring" / "metrics.md").read_text(encoding="utf-8").partition("\n## Share groups\n")[1:]
-    )
+    """tests/contract/test_share_metrics.py compares this part of the page with a broker."""
+    return _from("Share groups").removesuffix(further_section())
+
+
+def further_section() -> str:
+    """tests/contract/test_dashboards.py scrapes each series of this part."""
+    return _from("Further series")
+
+
+def _from(heading: str) -> str:
+    """The end of the page, which is not generated."""
+    return "".join(PAGE.read_text(encoding="utf-8").partition(f"\n## {heading}\n")[1:])
 
 
 _HEAD = """\
 # Metrics
 
-Set `odradek.http.port` to serve Prometheus metrics at `/metrics`, and the [health checks](health.md). The port binds to
-`odradek.http.host` (default: 127.0.0.1). `odradek.metrics.partitions=false` omits the series with a `partition` label.
-
-Names and labels follow the JMX exporter's example rules for Kafka (`kafka-2_0_0.yml`); `...Percent` metrics also have
-Strimzi's names (`..._percent`). Histograms are summaries with a `_sum` and the quantiles 0.5, 0.75, 0.95, 0.98,
-0.99 and 0.999. There are also series for the process (`process_*`), the garbage collector (`python_gc_*`),
-[quotas, replica lag and consumer lag](dashboards.md), [share groups](#share-groups),
-[client metrics](client-telemetry.md), and [`RecordsSetAsidePerSec`](dashboards.md#records-set-aside), which counts
-the committed records that replicas have given up.
+The series that a broker [serves at `/metrics`](../monitoring/metrics.md): Kafka's, those of
+[share groups](#share-groups), and [more](#further-series). Histograms are summaries with a `_sum`
+and the quantiles 0.5, 0.75, 0.95, 0.98, 0.99 and 0.999.
 
 The table maps the MBeans that Apache Kafka 3.9.1 registers in ZooKeeper mode under a small load to Odradek's series.
 `tests/contract/test_metrics.py` generates it from both brokers.
