@@ -186,6 +186,8 @@ class BrokerServer:
         watch_disks(context, self.dispatcher, self.socket_server, self.health)
         self.socket_server.start()
         started.add("socket server", self.socket_server.shutdown)
+        of_zookeeper = self.watchdog.progress
+        self.watchdog.progress = lambda: {**of_zookeeper(), **self.socket_server.progress()}
         self.state = BrokerState.RUNNING
         logger.info("broker %d is running in cluster %s", self.config.broker_id, context.cluster_id)
 

@@ -1,4 +1,4 @@
-"""Detects stuck ZooKeeper and controller threads: the broker's liveness check.
+"""Detects stuck ZooKeeper, controller and network threads: the broker's liveness check.
 
 A thread is stuck when it has work and makes no progress for `odradek.stuck.thread.timeout.ms`. Waiting for an
 unreachable ZooKeeper does not count: restarting every broker would only add to that outage. Time is counted in checks,

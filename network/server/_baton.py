@@ -7,7 +7,6 @@ one finishes its work as a handler thread would, and then unwinds with `Replaced
 
 from __future__ import annotations
 
-import asyncio
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -19,13 +18,6 @@ T = TypeVar("T")
 
 class Replaced(SystemExit):
     """Ends a thread that has lost the baton. It is a `SystemExit`, which asyncio lets through."""
-
-
-class SharedLoop(asyncio.SelectorEventLoop):
-    """An event loop that a thread may run while its predecessor is still inside a callback."""
-
-    def is_running(self) -> bool:
-        return False
 
 
 class Baton:

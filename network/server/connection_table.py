@@ -5,7 +5,6 @@ The reader and the writer act on connections through this table.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import socket
 from collections import OrderedDict
@@ -20,6 +19,7 @@ from odradek.network.server.deadlines import Deadlines
 from odradek.network.server.server_connection import HOLD_CLOSING, HOLD_DRAINING, ServerConnection
 
 if TYPE_CHECKING:
+    from odradek.network.server._event_loop import EventLoop
     from odradek.network.server.connection_quotas import ConnectionQuotas
     from odradek.timer.clock import Clock
 
@@ -44,7 +44,7 @@ class ConnectionTable:
 
     def __init__(
         self,
-        loop: asyncio.AbstractEventLoop,
+        loop: EventLoop,
         listener_name: str,
         quotas: ConnectionQuotas,
         clock: Clock,

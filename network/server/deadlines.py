@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import OrderedDict
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from odradek.network.server._event_loop import EventLoop
     from odradek.network.server.server_connection import ServerConnection
 
 _CHECK_S = 1.0
@@ -20,7 +20,7 @@ class Deadlines:
 
     def __init__(
         self,
-        loop: asyncio.AbstractEventLoop,
+        loop: EventLoop,
         now_ns: Callable[[], int],
         limit_ms: int,
         close: Callable[[ServerConnection], None],

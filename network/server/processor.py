@@ -5,12 +5,11 @@ right here (the inline rule), alone or in a group with the turn's other requests
 channel to a handler. Its response comes back through the writer and is written: at once when it was produced on this
 thread, else after a wake-up that serves every response that waits.
 
-If a disk stops the thread, a new one takes over the loop: see `_baton`.
+If a disk stops the thread, a new one takes over the loop: see `_baton` and `_event_loop`.
 """
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import socket
 import threading
@@ -19,9 +18,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from queue import Empty, Full, Queue
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from odradek.network.server._baton import Replaced, SharedLoop
+from odradek.network.server._baton import Replaced
+from odradek.network.server._event_loop import EventLoop
 from odradek.network.server.connection_budget import ConnectionBudget
 from odradek.network.server.connection_info import ANONYMOUS, ConnectionInfo, java_host
 from odradek.network.server.connection_table import ConnectionTable
@@ -84,8 +84,7 @@ class Processor:
         self._clock = clock
         self._privileged = privileged
         self._request_metrics = request_metrics
-        self._selector = TurnSelector(clock)
-        self._loop = SharedLoop(self._selector)
+        self._loop = EventLoop()
         self._table = ConnectionTable(self._loop, listener.name, quotas, clock, max_idle_ms, max_login_ms, budget)
         self._writer = ResponseWriter(self._table, request_metrics, cold_reads, clock, self._wake)
         self._reader = RequestReader(
@@ -99,8 +98,6 @@ class Processor:
             max_request_bytes=max_request_bytes,
         )
         self._table.on_readable = self._reader.on_readable
-        self._selector.readers = self._table.readers
-        self._selector.on_turn = self._reader.on_turn
         self._table.on_writable = self._writer.on_writable
         self._table.on_closed = self._on_closed
         self._writer.resume = self._reader.resume
@@ -111,7 +108,10 @@ class Processor:
         self._excess = False
         self._reserve_full = False
         self._renegotiates = False
+        self._selector = self._new_selector()
+        self._loop.move_to(self._loop.prepare(self._selector))
         self._wake_up = WakeUp()
+        self._wake_ups = 0
         self._woken = False
         self._stopping = False
         self._drained = threading.Event()
@@ -222,6 +222,11 @@ class Processor:
         """Share of the last second or longer that the loop spent waiting."""
         return self._selector.idle_ratio()
 
+    def probe(self) -> object:
+        """Wake the loop. Returns a value that changes from one call to the next while it serves."""
+        self._wake()
+        return object() if self._stopping else self._wake_ups
+
     def _wake(self) -> None:
         if not self._woken:
             self._woken = True
@@ -234,17 +239,30 @@ class Processor:
         baton = self._writer._baton
         self._replaced = [thread for thread in self._replaced if thread.is_alive()]
         is_stuck = baton.checks_away() >= (_CHECKS if hold is None else _CHECKS_IF_SLOW)
-        if is_stuck and len(self._replaced) < MAX_SPARES and (seized := baton.seize()) is not None:
-            if hold is not None:
-                hold([seized[0]])
-            self._replaced.append(self._thread)
-            successor = self._new_thread(self._thread.name, partial(self._take_over, seized[1]))
-            successor.start()
-            self._thread = successor
-            logger.info("%s is stuck; another thread has taken over", successor.name)
+        if is_stuck and len(self._replaced) < MAX_SPARES:
+            self._replace_thread(hold)
         if hold is not None:
             with suppress(RuntimeError):  # the loop is closed
                 self._loop.call_soon_threadsafe(self._release_brokers, hold)
+
+    def _replace_thread(self, hold: Hold | None) -> None:
+        try:
+            spare = self._loop.prepare(selector := self._new_selector())
+        except OSError as error:  # the next check tries again
+            logger.debug("%s is stuck, and cannot be replaced: %s", self._thread.name, error)
+            return
+        if (seized := self._writer._baton.seize()) is None:
+            spare.close()
+            return
+        if hold is not None:
+            hold([seized[0]])
+        self._replaced.append(self._thread)
+        self._selector = selector
+        self._loop.move_to(spare)
+        successor = self._new_thread(self._thread.name, partial(self._take_over, seized[1]))
+        successor.start()
+        self._thread = successor
+        logger.info("%s is stuck; another thread has taken over", successor.name)
 
     def _take_over(self, taken_along: object) -> None:
         if isinstance(taken_along, ServerConnection):
@@ -277,19 +295,21 @@ class Processor:
     def _new_thread(self, name: str, first: Callable[[], None]) -> threading.Thread:
         return threading.Thread(target=self._run, args=(first,), name=name, daemon=True)
 
+    def _new_selector(self) -> TurnSelector:
+        selector = TurnSelector(self._clock)
+        selector.readers, selector.on_turn = self._table.readers, self._reader.on_turn
+        return selector
+
     def _begin(self) -> None:
         loop = self._loop
-        loop.set_exception_handler(self._on_loop_error)
         loop.add_reader(self._wake_up.fileno(), self._on_wake_up)
         loop.call_later(_METRICS_FLUSH_S, self._flush_metrics)
         self._table.watch_idle()
 
     def _run(self, first: Callable[[], None]) -> None:
         self._writer.thread_id = threading.get_ident()
-        asyncio.set_event_loop(self._loop)
         try:
-            first()
-            self._loop.run_forever()
+            self._loop.run(first)
         except Replaced:
             return
         except BaseException:
@@ -305,15 +325,12 @@ class Processor:
         self._wake_up.close()
         self._drained.set()
 
-    def _on_loop_error(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        logger.error("%s: %s", self._thread.name, context.get("message"), exc_info=context.get("exception"))
-
     def _on_wake_up(self) -> None:
         self._wake_up.clear()
         self._woken = False  # before looking at the queues, so that nothing put after the look is missed
+        self._wake_ups += 1
         if self._stopping:
             self._loop.stop()
-            self._wake_up.wake()  # a replaced thread that ends right now makes asyncio forget the stop
             return
         self._register_new()
         self._writer.deliver_queued()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.network.server.mute import NOT_MUTED
@@ -11,6 +10,7 @@ from odradek.network.server.outbox import Outbox
 if TYPE_CHECKING:
     from odradek.network.protocol._file_range import FileRange
     from odradek.network.protocol.api import ApiSpec
+    from odradek.network.server._event_loop import Timer
     from odradek.network.server.authenticator import Authenticator
     from odradek.network.server.connection_info import ConnectionInfo
     from odradek.network.server.request import Request
@@ -100,7 +100,7 @@ class ServerConnection:
         # Service.
         self.request: Request | None = None  # handed over, not yet answered
         self.in_service = False  # the reader's serving loop is at work on this connection
-        self.throttle: asyncio.TimerHandle | None = None
+        self.throttle: Timer | None = None
         self.reading = False  # registered with the loop
         self.writing = False
         self.closed = False

@@ -230,6 +230,10 @@ class SocketServer:
             for processor in plane.processors[:]:
                 processor._relieve(hold)
 
+    def progress(self) -> dict[str, object]:
+        """For each network thread, a value that changes from one call to the next unless it has stopped serving."""
+        return {f"network thread {each.id} of {each.listener.name}": each.probe() for each in self.processors()}
+
     def stop_accepting(self) -> None:
         """Accept no more connections and read no more requests; what has been read is still answered."""
         if self._stopped_accepting:

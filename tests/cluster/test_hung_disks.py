@@ -317,10 +317,10 @@ def test_requests_about_all_groups_keep_no_thread_behind_a_group_that_hangs(site
 
 
 class Transaction:
-    """Of a producer whose state is in the victim's first or second log directory."""
+    """Of a producer whose state is in the first or second log directory of the victim, or of `coordinator`."""
 
-    def __init__(self, cluster, directory):
-        self._broker = broker = cluster.victim
+    def __init__(self, cluster, directory, coordinator=None):
+        self._broker = broker = coordinator or cluster.victim
         find = FindCoordinatorRequest(key="t", key_type=1)
         eventually(lambda: not wire.call(broker, find, 1).error_code, "the transaction topic")
         cluster.wait_topic(TRANSACTION_TOPIC, 6)
@@ -338,6 +338,13 @@ class Transaction:
         """As a broker sends it."""
         topics = [AddPartitionsToTxnTopic(name=topic, partitions=[0])]
         return AddPartitionsToTxnRequest(transactions=[AddPartitionsToTxnTransaction(**self._id, topics=topics)])
+
+    def writing(self, topic):
+        name, producer_id, epoch = self._id.values()
+        batch = wire.batch([b"v"], producer_id=producer_id, producer_epoch=epoch, base_sequence=0, transactional=True)
+        request = wire.produce_request(topic, batch)
+        request.transactional_id = name
+        return request
 
     def begin(self, topic):
         def error():
@@ -366,6 +373,35 @@ def test_the_record_that_completes_a_transaction_hangs_and_other_transactions_en
         healthy.commit()
     cluster.disk.recover()
     stuck.begin(topic)
+
+
+def test_the_first_write_of_a_transaction_hangs_after_another_broker_has_verified_it(site):
+    """The write then runs in the callback that delivers all responses of other threads."""
+    alone = {"transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1"}
+    cluster = site(brokers=2, settings=NEVER_STALLED | alone)
+    broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
+    transaction, stuck = Transaction(cluster, 0, cluster.brokers[1]), cluster.connect()
+    transaction.begin(slow)
+    cluster.disk.hang("write")
+    stuck.send_request(transaction.writing(slow), wire.PRODUCE_VERSION)
+    cluster.wait_hanging()
+    assert not write(broker, healthy).error_code
+    assert values(broker, healthy) == [b"v"] * 2
+    cluster.disk.recover()
+    assert outcome(stuck).base_offset == 1
+
+
+def test_a_broker_is_not_live_while_a_listener_serves_nobody(site):
+    cluster = site(settings={"odradek.disk.stall.timeout.ms": "-1", "odradek.stuck.thread.timeout.ms": "3000"})
+    topic = cluster.topic_in(0)
+    wire.pause(5)
+    assert cluster.get("/health/live")[0] == 200  # although it is idle
+    cluster.disk.hang()
+    send(cluster.connect(), topic)
+    eventually(lambda: "network thread 0 of PLAINTEXT" in cluster.get("/health/live")[1], "a broker that is not live")
+    assert cluster.get("/health/live")[0] == 503
+    cluster.disk.recover()
+    eventually(lambda: cluster.get("/health/live")[0] == 200, "a broker that is live")
 
 
 def test_a_broker_that_adds_partitions_gets_its_connection_closed_and_can_go_on(site):

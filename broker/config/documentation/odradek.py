@@ -74,6 +74,6 @@ KEYS: dict[str, str] = {
     "odradek.disk.stall.timeout.ms": "How long a system call on a log directory may last before the directory "
     "counts as stalled: its partitions move to other in-sync replicas, and /health/ready fails. With -1 the "
     "directories are not watched, and one that hangs stops the broker's other work too.",
-    "odradek.stuck.thread.timeout.ms": "How long a ZooKeeper or controller thread may make no progress before the "
-    "broker logs all stacks and fails /health/live. Waiting for an unreachable ZooKeeper does not count.",
+    "odradek.stuck.thread.timeout.ms": "How long a ZooKeeper, controller or network thread may make no progress "
+    "before the broker logs all stacks and fails /health/live. Waiting for an unreachable ZooKeeper does not count.",
 }

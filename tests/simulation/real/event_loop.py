@@ -1,4 +1,4 @@
-"""What a `Processor` uses of asyncio, on a simulated thread. A descriptor is the readable object itself."""
+"""A processor's `EventLoop`, on a simulated thread. A descriptor is the readable object itself."""
 
 from __future__ import annotations
 
@@ -37,14 +37,20 @@ class Readable:
 class EventLoop:
     """Sockets accept every write, so there are no writers. A callback that raises fails the run."""
 
-    def __init__(self, selector: Any) -> None:
-        self._selector = selector
+    def __init__(self) -> None:
         self._runtime = runtime()
         self._readers: dict[Readable, Callable[[], None]] = {}
         self._notified: dict[Readable, None] = {}
         self._calls: deque[Callable[[], None]] = deque()
         self._has_work = Event()
         self._stopped = False
+
+    @staticmethod
+    def prepare(selector: Any) -> Any:
+        return selector
+
+    def move_to(self, selector: Any) -> None:
+        self._selector = selector
 
     def add_reader(self, source: Readable, callback: Callable[..., None], *arguments: Any) -> None:
         self._readers[source] = partial(callback, *arguments)
@@ -87,7 +93,8 @@ class EventLoop:
         """Returns no handle: only throttles and logins cancel a timer, and neither is simulated."""
         self._runtime.after(seconds * 1000, partial(self.call_soon, callback, *arguments))
 
-    def run_forever(self) -> None:
+    def run(self, first: Callable[[], None]) -> None:
+        first()
         for source in self._readers:  # those that the turn of a replaced thread has not come to
             self.notify(source)
         while not self._stopped and not self._runtime.over:
@@ -101,7 +108,5 @@ class EventLoop:
 
     def stop(self) -> None:
         self._stopped = True
-
-    def set_exception_handler(self, handler: object) -> None: ...
 
     def close(self) -> None: ...

@@ -24,9 +24,8 @@ _DRAIN_S = 1
 
 
 def install_event_loop(patch: Callable[[Any, str, Any], None]) -> None:
-    patch(processor, "asyncio", SimpleNamespace(set_event_loop=_ignore))
-    patch(processor, "SharedLoop", EventLoop)
-    patch(processor, "TurnSelector", lambda clock: SimpleNamespace())
+    patch(processor, "EventLoop", EventLoop)
+    patch(processor, "TurnSelector", lambda clock: SimpleNamespace(close=_ignore))
     patch(processor, "WakeUp", Readable)
     patch(processor, "ResponseWriter", _TappedWriter)
     patch(response_writer, "get_ident", THREADING.get_ident)
@@ -113,6 +112,9 @@ class SimServer:
     def relieve(self, hold: Any) -> None:
         self._pool._relieve(hold)
         self._processor._relieve(hold)
+
+    def progress(self) -> dict[str, object]:
+        return {}  # `hangs.py` has a far shorter limit
 
     def current_work(self) -> dict[str, int]:
         """For each part that has work, a number that changes when it gets on."""
