@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from odradek.timer._disk import CALLS, path_of
+from odradek.log._disk import CALLS, path_of
 from odradek.timer._relief import Crew
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.worker import Worker

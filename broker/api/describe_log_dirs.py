@@ -16,6 +16,7 @@ from odradek.broker.replication._compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.log._disk import watched
 from odradek.log._stalls import DiskWatch
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import damage_of
@@ -32,7 +33,6 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResult,
     DescribeLogDirsTopic,
 )
-from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from odradek.broker._tiering.shared import Tiering

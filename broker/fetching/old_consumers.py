@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from odradek.log._disk import watched
 from odradek.log.errors import LogError
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.partition.down_conversion import Convert, is_too_new
@@ -18,7 +19,6 @@ from odradek.log.records.batch import MAGIC_OFFSET
 from odradek.log.records.validation import Conversion
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.fetch import PartitionData
-from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from odradek.broker.replication.replica_manager import ReplicaManager

@@ -17,10 +17,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from odradek.log._disk import full_sync
 from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, is_name, names_of, names_of_prefix
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import write_fully
-from odradek.timer._disk import full_sync
 from odradek.timer.clock import Clock
 
 _OWN_FOLDER = ".odradek"

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
+from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, LogError
 from odradek.log.files.file_records import FileRecords
@@ -27,7 +28,6 @@ from odradek.log.records.batch import (
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import iter_keys
-from odradek.timer._disk import watched
 
 READ_BYTES = 1 << 18
 _LARGE_BYTES = 1 << 23

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import os
 
+from odradek.log._disk import watched, watched_close
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.names import DELETED_SUFFIX, INDEX_SUFFIX, is_of_segment, offset_file, offset_of
-from odradek.timer._disk import watched, watched_close
 
 # Kafka and earlier releases remove `.deleted` files when they start.
 _SUFFIX = ".rebuild" + DELETED_SUFFIX

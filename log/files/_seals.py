@@ -12,11 +12,11 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
+from odradek.log._disk import full_sync, watched_close
 from odradek.log.files.checkpoint import _checked_text, _read_checked, fsync_directory
 from odradek.log.files.handles import unlink_if_exists, write_fully
 from odradek.log.files.names import DELETED_SUFFIX, is_of_segment, offset_file, offset_of
 from odradek.log.files.spare_descriptors import open_with_spare
-from odradek.timer._disk import full_sync, watched_close
 
 # Kafka and earlier releases change segments without regard to seals, and remove `.deleted` files when they start.
 SEAL_SUFFIX = ".seal" + DELETED_SUFFIX

@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Generic, TypeVar
 
+from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.errors import CorruptCheckpointError, StorageError
 from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.records.checksum import crc32c
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import full_sync, watched, watched_close
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.management.loader")

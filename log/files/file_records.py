@@ -14,6 +14,7 @@ from struct import Struct
 from threading import Lock
 from typing import NamedTuple
 
+from odradek.log._disk import full_sync, watched
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exists
@@ -21,7 +22,6 @@ from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.records._summary import follow
 from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.timer._disk import full_sync, watched
 
 LOG_OVERHEAD = 12
 HEADER_TO_MAGIC = 17

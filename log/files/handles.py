@@ -10,8 +10,8 @@ import resource
 from contextlib import suppress
 from threading import Lock, RLock
 
+from odradek.log._disk import watched
 from odradek.log.files.spare_descriptors import with_spare
-from odradek.timer._disk import watched
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.files.handles")

@@ -18,10 +18,10 @@ from functools import lru_cache
 from threading import RLock
 from typing import ClassVar
 
+from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.errors import CorruptIndexError, LogError
 from odradek.log.files.handles import MovableFile, pread_fully, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within, with_descriptor
-from odradek.timer._disk import full_sync, watched, watched_close
 
 WARM_BYTES = 8192
 _READ_AHEAD_BYTES = 1 << 20

@@ -14,9 +14,9 @@ from threading import Lock
 from typing import Protocol, TypeVar
 from weakref import WeakSet
 
+from odradek.log._disk import watched
 from odradek.log.files.spare_descriptors import NO_DESCRIPTOR as NO_DESCRIPTOR
 from odradek.log.files.spare_descriptors import with_spare
-from odradek.timer._disk import watched
 
 T = TypeVar("T")
 

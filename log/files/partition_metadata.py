@@ -8,10 +8,10 @@ import os
 import re
 from pathlib import Path
 
+from odradek.log._disk import watched
 from odradek.log.errors import InconsistentMetadataError, StorageError
 from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.spare_descriptors import with_spare
-from odradek.timer._disk import watched
 
 PARTITION_METADATA = "partition.metadata"
 _ZERO_ID = bytes(16)

@@ -7,12 +7,12 @@ import logging
 import os
 from pathlib import Path
 
+from odradek.log._disk import watched
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.split import copy_range
 from odradek.log.records.batch import LOG_OVERHEAD
-from odradek.timer._disk import watched
 
 logger = logging.getLogger("log.files.salvage")
 

@@ -14,6 +14,7 @@ from functools import partial
 from operator import gt
 from threading import RLock
 
+from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files._batch_scan import Intact, intact_in
@@ -34,7 +35,6 @@ from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.time_index import TimeIndex, TimestampOffset
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET
-from odradek.timer._disk import watched
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
 _RECENT_POSITIONS = 64

@@ -9,7 +9,7 @@ from contextlib import suppress
 from threading import RLock
 from typing import TypeVar
 
-from odradek.timer._disk import watched
+from odradek.log._disk import watched
 
 T = TypeVar("T")
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import os
 
+from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import write_fully
 from odradek.log.files.names import CLEANED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, offset_file
-from odradek.timer._disk import full_sync, watched, watched_close
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
 _COPY_BYTES = 1 << 20

@@ -17,11 +17,11 @@ from collections.abc import Iterator
 from threading import RLock
 from typing import NamedTuple
 
+from odradek.log._disk import full_sync, watched
 from odradek.log.errors import CorruptIndexError, InconsistentMetadataError
 from odradek.log.files.file_range import OpenFile
 from odradek.log.files.handles import MovableFile, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
-from odradek.timer._disk import full_sync, watched
 
 ENTRY = struct.Struct(">hqqqq")
 ENTRY_SIZE = ENTRY.size

@@ -17,6 +17,7 @@ from contextlib import suppress
 from threading import Lock
 from typing import NamedTuple
 
+from odradek.log._disk import watched
 from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import Intact
 from odradek.log.files.checkpoint import _checked_text, _read_checked, replace_file
@@ -25,7 +26,6 @@ from odradek.log.partition._damage import change_damage, damage_of
 from odradek.log.partition._scrubbing import Steps, scrub_in_steps
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import watched
 from odradek.timer.metrics import Metrics
 from odradek.timer.worker import Worker, Workers
 

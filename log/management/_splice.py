@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
 from itertools import pairwise
 
+from odradek.log._disk import watched
 from odradek.log.cleaner.output import new_cleaned_segment, write_batch
 from odradek.log.cleaner.swap import replace_segments
 from odradek.log.config import MAX_INT64
@@ -48,7 +49,6 @@ from odradek.log.producers.producer_state import ProducerStateManager
 from odradek.log.records._stored_checks import verified
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.timer._disk import watched
 
 logger = logging.getLogger("log.management.repair")
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from itertools import zip_longest
 from typing import TypeVar
 
+from odradek.log._disk import watched
 from odradek.log.config import LogConfig
 from odradek.log.errors import (
     CorruptCheckpointError,
@@ -55,7 +56,6 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.recovery import _correct_epochs, _restore_epochs, _scan_segment
 from odradek.log.producers.producer_state import ProducerStateConfig, ProducerStateManager
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import watched
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.management.loader")

@@ -8,6 +8,7 @@ import logging
 import os
 import threading
 
+from odradek.log._disk import full_sync
 from odradek.log.errors import LogError
 from odradek.log.files.checkpoint import (
     HIGH_WATERMARK_CHECKPOINT,
@@ -18,7 +19,6 @@ from odradek.log.files.checkpoint import (
 )
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.names import CLEAN_SHUTDOWN_FILE, LOCK_FILE
-from odradek.timer._disk import full_sync
 
 logger = logging.getLogger("log.management.log_dir")
 

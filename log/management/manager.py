@@ -16,6 +16,7 @@ from functools import partial
 from threading import Lock
 from typing import TYPE_CHECKING
 
+from odradek.log._disk import watched
 from odradek.log.cleaner.cleaner_threads import CleanerConfig, LogCleaner
 from odradek.log.config import LogConfig
 from odradek.log.errors import InconsistentTopicIdError, StorageError
@@ -47,7 +48,6 @@ from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_state import ProducerStateConfig
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import watched
 from odradek.timer.chance import Chance
 from odradek.timer.metrics import NULL_METRICS, Metrics
 

@@ -11,6 +11,7 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 
+from odradek.log._disk import watched
 from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.errors import LogDirNotFoundError, StorageError
 from odradek.log.files.checkpoint import fsync_directory
@@ -22,7 +23,6 @@ from odradek.log.management.log_table import LogTable
 from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import watched
 from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.management.moves")

@@ -6,11 +6,11 @@ import os
 from contextlib import suppress
 from itertools import pairwise
 
+from odradek.log._disk import watched
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.segments import LogSegments
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET
-from odradek.timer._disk import watched
 
 
 def stored_epoch(segments: LogSegments, offset: int) -> EpochEntry | None:

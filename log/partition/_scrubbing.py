@@ -11,6 +11,7 @@ import os
 from collections.abc import Generator
 from typing import NamedTuple
 
+from odradek.log._disk import watched
 from odradek.log.files._batch_scan import Broken, Intact
 from odradek.log.files._seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
 from odradek.log.files.checkpoint import fsync_directory
@@ -22,7 +23,6 @@ from odradek.log.partition._producer_replay import open_transactions_at
 from odradek.log.partition._segment_check import Expected, ReadAt, SegmentCheck
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.timer._disk import watched
 
 logger = logging.getLogger("log.partition_log")
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from odradek.log._disk import watched
 from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import BatchScan, Broken, EpochAt, Intact
 from odradek.log.files._damage_file import Damage
@@ -19,7 +20,6 @@ from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX,
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.partition._index_checks import MISSING, AbortCheck, OffsetIndexCheck, TimeIndexCheck
 from odradek.log.partition.leader_epoch import EpochEntry
-from odradek.timer._disk import watched
 
 ReadAt = Callable[[int, int, int], bytes]
 """As `os.pread`."""

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from threading import RLock
 from typing import TYPE_CHECKING, TypeVar
 
+from odradek.log._disk import watched
 from odradek.log.config import LogConfig
 from odradek.log.errors import (
     CorruptRecordError,
@@ -27,7 +28,6 @@ from odradek.log.producers.producer_state import (
     ProducerStateManager,
 )
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from odradek.log.files.segment import LogSegment

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek.log._disk import watched
 from odradek.log.errors import (
     InconsistentTopicIdError,
 )
@@ -15,7 +16,6 @@ from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.partition.base import LogBase
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
-from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     pass

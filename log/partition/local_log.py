@@ -14,6 +14,7 @@ from functools import partial
 from threading import RLock
 from typing import TYPE_CHECKING
 
+from odradek.log._disk import watched
 from odradek.log._stalls import DiskWatch
 from odradek.log.background import BackgroundWrites
 from odradek.log.config import MAX_INT64, LogConfig
@@ -33,7 +34,6 @@ from odradek.log.partition._read_checks import RecentReads, check_checksums, che
 from odradek.log.partition.fetch_data import EMPTY_RANGE, FetchDataInfo
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import watched
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.news import News
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 from struct import Struct
 from typing import TYPE_CHECKING
 
+from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, InvalidRecordError
 from odradek.log.files._batch_scan import intact_in
@@ -32,7 +33,6 @@ from odradek.log.records.batch import (
 )
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from collections.abc import Callable

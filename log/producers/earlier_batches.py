@@ -12,10 +12,10 @@ import logging
 import os
 from typing import TYPE_CHECKING
 
+from odradek.log._disk import watched
 from odradek.log.errors import CorruptRecordError
 from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN, BatchMetadata, ProducerStateEntry
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch, increment_sequence
-from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

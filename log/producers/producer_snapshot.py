@@ -11,13 +11,13 @@ import struct
 from collections.abc import Iterable
 from pathlib import Path
 
+from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.errors import CorruptSnapshotError
 from odradek.log.files.handles import file_names, write_fully
 from odradek.log.files.names import offset_in
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.producers.producer_entry import BatchMetadata, ProducerStateEntry
 from odradek.log.records.checksum import crc32c
-from odradek.timer._disk import full_sync, watched, watched_close
 
 SNAPSHOT_SUFFIX = ".snapshot"
 VERSION = 1

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from operator import itemgetter
 from typing import NamedTuple, TypeVar
 
+from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.errors import CorruptSnapshotError, LogError
 from odradek.log.files.spare_descriptors import open_with_spare
 from odradek.log.producers.producer_entry import (
@@ -36,7 +37,6 @@ from odradek.log.producers.unstable_transactions import UnstableTransactions
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import full_sync, watched, watched_close
 from odradek.timer.clock import Clock
 
 __all__ = [

@@ -7,9 +7,9 @@ import os
 from collections import deque
 from typing import Any, Final, cast
 
+from odradek.log._disk import watched
 from odradek.network.protocol._file_range import FileRange, InMemory, is_file_range
 from odradek.network.server.transport import Transport
-from odradek.timer._disk import watched
 
 # What became of a write.
 DONE: Final = 0

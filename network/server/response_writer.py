@@ -14,6 +14,7 @@ from operator import call
 from threading import get_ident
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.log._disk import watched
 from odradek.network.protocol._file_range import FileRange, release_parts
 from odradek.network.server import mute
 from odradek.network.server._baton import Baton, Replaced
@@ -21,7 +22,6 @@ from odradek.network.server.mute import NOT_MUTED, REFUSED, TRANSITIONS
 from odradek.network.server.outbox import COLD, DONE, ShortFile, read_small_ranges
 from odradek.network.server.request import _AGAIN, _STEP, CLOSE_CONNECTION, NO_OP, RESUME, SEND, START_THROTTLING
 from odradek.network.server.server_connection import HOLD_CLOSING, HOLD_OUTPUT, ServerConnection
-from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from odradek.network.server.connection_table import ConnectionTable

@@ -21,9 +21,9 @@ _DAEMON = (*_LIBRARIES, "controller", "broker")
 
 BELOW: dict[str, tuple[str, ...]] = {
     "timer": (),
-    "network": ("timer",),
+    "network": ("timer", "log._disk"),
     "log": ("timer",),
-    "controller": ("timer", "network", "log.topic_partition"),
+    "controller": ("timer", "network", "log.topic_partition", "log._disk"),
     "odradek.client": ("timer", "network", "log"),
     "odradek.schemas": ("timer", "network"),
     "broker": (*_LIBRARIES, "controller"),
@@ -44,7 +44,7 @@ ORDERS = {
         _sockets protocol sasl tls oauth config_providers client server
     """,
     "log": """
-        topic_partition errors java_values config _stalls background helper_process _limited_process
+        topic_partition errors java_values config _disk _stalls background helper_process _limited_process
         records files producers partition cleaner management _remote tools
     """,
     "broker": """

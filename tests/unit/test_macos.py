@@ -15,10 +15,10 @@ from hatch_build import has_re2_wheel
 from odradek.broker.assembly.topics import _LocalAdmin
 from odradek.controller.zk.embedded.frames import write_durably
 from odradek.controller.zk.kazoo_threads import OneSessionThreads
+from odradek.log._disk import full_sync
 from odradek.network.addresses import check_wildcard, create_server
 from odradek.network.protocol.errors import ApiError
 from odradek.network.server import response_writer
-from odradek.timer._disk import full_sync
 
 
 @pytest.mark.parametrize("failure", [None, errno.ENOTSUP, errno.EIO])

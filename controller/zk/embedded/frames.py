@@ -12,7 +12,7 @@ import zlib
 from collections.abc import Iterator
 from pathlib import Path
 
-from odradek.timer._disk import full_sync
+from odradek.log._disk import full_sync
 
 _FRAME = struct.Struct(">4sII")
 _MARK = b"\xd2ZKf"

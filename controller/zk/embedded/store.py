@@ -16,7 +16,7 @@ from odradek.controller.zk.embedded.machine import Limits, Machine
 from odradek.controller.zk.embedded.sessions import Sessions
 from odradek.controller.zk.embedded.snapshots import LOG_MAGIC, file_name, files
 from odradek.controller.zk.embedded.transactions import Transaction
-from odradek.timer._disk import full_sync
+from odradek.log._disk import full_sync
 from odradek.timer.chance import Chance
 
 __all__ = ["FileStore", "StoreError"]

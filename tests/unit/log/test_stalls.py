@@ -11,11 +11,11 @@ import pytest
 
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.requests._stall_gate import StallGate
+from odradek.log._disk import CALLS, watched
 from odradek.log._stalls import CHECK_MS, MAX_LATE_KEYS, DiskWatch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages import leader_and_isr, stop_replica
-from odradek.timer._disk import CALLS, watched
 from odradek.timer._relief import MAX_SPARES
 from odradek.timer.clock import SystemClock
 from odradek.timer.executor import ThreadExecutor
@@ -187,7 +187,7 @@ ON_FILES = """
 """
 UNWATCHED = {
     # Not in a running broker, or not in a log directory.
-    "log/tools", "log/_remote", "log/records", "log/_limited_process.py", "log/helper_process.py",
+    "log/_disk.py", "log/tools", "log/_remote", "log/records", "log/_limited_process.py", "log/helper_process.py",
     "log/cleaner/process.py", "log/partition/conversion_process.py", "log/files/spare_descriptors.py",
     "log/management/dir_identity.py", "log/management/log_dir.py", "log/management/log_dir_loading.py",
     "log/management/strays.py",

@@ -1,6 +1,6 @@
 """System calls on files: forcing one to the disk, and noting the calls in progress, so that one that hangs is found.
 
-It is in this layer because every package that stores or sends data needs it.
+It imports nothing of the project, so that `network` and `controller` may use it.
 """
 
 from __future__ import annotations
