@@ -74,7 +74,7 @@ def _warned(instead: str, names: str) -> dict[str, Unkept]:
 _KRAFT = "this key applies only to KRaft mode and has no effect"
 _SHARE = "share groups are enabled for the whole cluster with `odradek features enable kafka4`"
 _STREAMS = "streams groups are not supported"
-_ASSIGNMENT = "assignments are computed at once, during the heartbeat that needs them"
+
 _TIERED = "Java plug-ins are not loaded; odradek.remote.store selects the store, which also holds the metadata"
 _METRICS = "the broker's metrics have fixed sampling settings, and Java reporter classes are not loaded"
 
@@ -128,9 +128,7 @@ NOT_HONOURED: dict[str, Unkept] = {
         metrics.num.samples metrics.recording.level metrics.sample.window.ms"""),
     **_warned("there is a single group coordinator implementation, which writes without delay", """
         group.coordinator.append.linger.ms group.coordinator.new.enable group.coordinator.threads"""),
-    **_warned(_ASSIGNMENT, """
-        group.consumer.assignment.interval.ms group.consumer.assignor.offload.enable
-        group.coordinator.background.threads group.share.assignment.interval.ms group.share.assignor.offload.enable"""),
+    **_warned("assignments are computed on the group coordinator's threads", "group.coordinator.background.threads"),
     **_warned("share groups always use the simple assignor", "group.share.assignors"),
     **_warned(_SHARE, "group.share.enable"),
     **_warned("the number of share groups is not limited, as in Kafka 4.1 and later", "group.share.max.groups"),

@@ -6,7 +6,9 @@ import logging
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from odradek.broker.config.keys import ConfigError, parse_value
+from odradek.broker.config._pace import Pace
+from odradek.broker.config.group_keys import ALL_GROUP_KEYS
+from odradek.broker.config.keys import ConfigError, ConfigType, parse_value
 from odradek.broker.config.share_group_keys import SHARE_GROUP_KEYS, OffsetReset, bounds, parse_offset_reset
 
 if TYPE_CHECKING:
@@ -28,6 +30,7 @@ class ShareSettings(NamedTuple):
     allows_renewal: bool = True
     dead_letter_topic: str = ""
     copies_dead_letters: bool = False
+    pace: Pace = Pace()
 
 
 class ShareGroupSettings:
@@ -52,6 +55,8 @@ class ShareGroupSettings:
 
     def _resolve(self, group_id: str, overrides: Mapping[str, str]) -> ShareSettings:
         values = {name: self._value(group_id, name, overrides.get(name)) for name in SHARE_GROUP_KEYS}
+        others = (name for name in overrides if name in ALL_GROUP_KEYS and name.startswith("share.assign"))
+        pace = {name: self._value(group_id, name, overrides[name]) for name in others}
         return ShareSettings(
             session_timeout_ms=values["share.session.timeout.ms"],
             heartbeat_interval_ms=values["share.heartbeat.interval.ms"],
@@ -63,18 +68,19 @@ class ShareGroupSettings:
             allows_renewal=values["share.renew.acknowledge.enable"],
             dead_letter_topic=values["errors.deadletterqueue.topic.name"],
             copies_dead_letters=values["errors.deadletterqueue.copy.record.enable"],
+            pace=Pace.of_broker(self._config, "share").overridden("share", pace),
         )
 
     def _value(self, group_id: str, name: str, text: str | None) -> Any:
         """An override that is outside this broker's bounds counts as the nearest bound."""
-        key = SHARE_GROUP_KEYS[name]
+        key = ALL_GROUP_KEYS[name]
         if text is not None:
             try:
                 value = parse_value(key, text)
             except ConfigError as error:
                 logger.warning("ignoring a config of group %r: %s", group_id, error)
             else:
-                if key.broker_key is None:
+                if key.type is not ConfigType.INT:
                     return value
                 low, high = (self._config.get_int(bound) for bound in bounds(key))
                 return max(low, min(high, value))

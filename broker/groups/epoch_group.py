@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from odradek.broker.groups.base import Group
+from odradek.broker.groups.consumer.assignors.spec import Partitions
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.purgatory import DelayedOperation
 
@@ -26,10 +27,16 @@ class EpochGroup(Group):
     `epoch` grows with every change of what the assignment depends on; the target assignment was made at `target_epoch`.
     """
 
+    members: Mapping[str, object]
+
     def __init__(self, group_id: str, successor_of: Group | None = None) -> None:
         super().__init__(group_id, successor_of)
         self.epoch = 0
         self.target_epoch = 0
+        self.targets: dict[str, Partitions] = {}
+        # Not stored: when this coordinator last assigned, on the monotonic clock, and whether it is about to.
+        self.assigned_ms: int | None = None
+        self.is_assignment_scheduled = False
         # Not stored: the layout of topics that the group was compared with, timers, and the last write on its way.
         self.seen_layout: int | None = None
         self.sessions: dict[str, DelayedOperation] = {}
@@ -40,6 +47,11 @@ class EpochGroup(Group):
     @property
     def is_dead(self) -> bool:
         return self._is_dead
+
+    @property
+    def weight(self) -> int:
+        """Members plus partitions: what an assignment costs."""
+        return len(self.members)
 
     def die(self) -> None:
         self._is_dead = True

@@ -15,6 +15,7 @@ from typing import Any
 
 from odradek.broker.cluster.features import NEEDS_KAFKA4
 from odradek.broker.requests._failures import fail_call, refuse_malformed
+from odradek.broker.requests._group_gate import GATED, GroupGate
 from odradek.broker.requests._stall_gate import StallGate
 from odradek.broker.requests.broker_requests import is_from_broker
 from odradek.broker.requests.context import BrokerContext
@@ -41,6 +42,7 @@ class Dispatcher:
         """Something else where more has to be known or done of every call than its handler does."""
         self._run_actions = broker.action_queue.run
         self._actions = broker.action_queue.actions
+        self._group_gate = GroupGate()
         self._disks: DiskWatch | None = None
         self._stall_gate: StallGate
         """Set together with `_disks`."""
@@ -73,6 +75,8 @@ class Dispatcher:
                 return
             request.connection.provisional = None
         if self._disks is not None and self._disks.is_holding and self._stall_gate.takes(call):
+            return
+        if header.api_key in GATED and self._group_gate.takes(call):
             return
         if handler.needs_brokers and self._broker.start_gate.holds(lambda: self._serve(call, handler)):
             return

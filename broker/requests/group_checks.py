@@ -110,7 +110,7 @@ def by_topic(partitions: Mapping[TopicPartition, T]) -> Iterable[tuple[str, list
 
 
 def _is_group_busy(broker: BrokerContext, group_id: str) -> bool:
-    """Whether another thread holds the group's lock, as it does throughout an assignment or a large OffsetFetch.
+    """Whether another thread holds the group's lock, as it does throughout a large OffsetFetch.
 
     The result is a hint: the lock may be taken right afterwards.
     """

@@ -65,13 +65,13 @@ KEYS: dict[str, str] = {
     "until this many brokers are running.",
     "transaction.state.log.segment.bytes": "Segment size of __transaction_state in bytes.",
     "group.consumer.assignment.interval.ms": "Minimum time between two computations of a consumer group's partition "
-    "assignment, in ms.",
+    "assignment, in ms. Unless it is set, groups of up to 500 members plus partitions do not wait.",
     "group.consumer.assignor.offload.enable": "Whether assignments of a consumer group are computed on a background "
     "thread.",
     "group.consumer.min.assignment.interval.ms": "Minimum value of the group config consumer.assignment.interval.ms.",
     "group.consumer.max.assignment.interval.ms": "Maximum value of the group config consumer.assignment.interval.ms.",
     "group.share.assignment.interval.ms": "Minimum time between two computations of a share group's partition "
-    "assignment, in ms.",
+    "assignment, in ms. Unless it is set, groups of up to 500 members plus partitions do not wait.",
     "group.share.assignor.offload.enable": "Whether assignments of a share group are computed on a background thread.",
     "group.share.min.assignment.interval.ms": "Minimum value of the group config share.assignment.interval.ms.",
     "group.share.max.assignment.interval.ms": "Maximum value of the group config share.assignment.interval.ms.",

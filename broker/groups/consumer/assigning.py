@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping
+from functools import partial
 
+from odradek.broker.groups._assigner import Job, Targets
 from odradek.broker.groups.consumer import regex
-from odradek.broker.groups.consumer.assignors.spec import Assignor, AssignorMember
+from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Assignor, AssignorMember
 from odradek.broker.groups.consumer.changes import SetEpoch, SetRegex, SetTarget, SetTargetEpoch, SetTopics
 from odradek.broker.groups.consumer.group import ConsumerGroup
 from odradek.broker.groups.consumer.metadata import ClusterTopics, metadata_of
 from odradek.broker.groups.consumer.model import ResolvedRegex
 from odradek.broker.groups.consumer.update import Update
+from odradek.broker.groups.update import GroupUpdate
 
 logger = logging.getLogger("broker.groups.consumer.assigning")
 
@@ -75,22 +78,30 @@ def refresh_epoch(
 
 def assign(update: Update, assignors: Mapping[str, Assignor]) -> None:
     """Make the target assignment of the group's epoch if there is none yet; `assignors` has the default one first."""
-    group = update.group
-    if group.epoch <= group.target_epoch:
-        return
+    if update.group.epoch > update.group.target_epoch:
+        _prepare(assignors, update.group).run(update)
+
+
+def _prepare(assignors: Mapping[str, Assignor], group: ConsumerGroup) -> Job[ConsumerGroup]:
     name = group.preferred_assignor(next(iter(assignors)))
     # A name that a coordinator with other settings has accepted may not be known here.
     assignor = assignors.get(name) or next(iter(assignors.values()))
-    members = {member_id: _assignor_member(group, member_id) for member_id in group.members}
-    counts = {topic.topic_id: topic.partitions for topic in group.topics.values()}
-    for member_id, target in assignor(members, counts).items():
-        if group.targets.get(member_id) != target:
-            update.make(SetTarget(member_id, target))
-    update.make(SetTargetEpoch(group.epoch))
+    alike = {(member.topics, member.regex): member_id for member_id, member in group.members.items()}
+    ids = {subscription: group.topic_ids_of(member_id) for subscription, member_id in alike.items()}
+    members = {
+        member_id: AssignorMember(ids[each.topics, each.regex], group.target(member_id), each.instance_id, each.rack_id)
+        for member_id, each in group.members.items()
+    }
+    counts, epoch = {topic.topic_id: topic.partitions for topic in group.topics.values()}, group.epoch
 
+    def apply(update: GroupUpdate[ConsumerGroup], targets: Targets) -> None:
+        # A static member may have come back under another id, which begins no epoch.
+        by_instance = {members[each].instance_id: targets[each] for each in targets.keys() - group.members.keys()}
+        by_instance.pop(None, None)
+        for member_id, member in group.members.items():
+            target = targets.get(member_id, by_instance.get(member.instance_id, NO_PARTITIONS))
+            if group.targets.get(member_id) != target:
+                update.make(SetTarget(member_id, target))
+        update.make(SetTargetEpoch(epoch))
 
-def _assignor_member(group: ConsumerGroup, member_id: str) -> AssignorMember:
-    member = group.members[member_id]
-    topics = group.topics
-    ids = frozenset(topics[name].topic_id for name in group.topics_of(member_id) if name in topics)
-    return AssignorMember(ids, group.target(member_id), member.instance_id, member.rack_id)
+    return Job(partial(assignor, members, counts), apply)

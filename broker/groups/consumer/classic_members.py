@@ -28,7 +28,7 @@ from odradek.broker.groups.classic.requests import (
     SyncRequest,
     SyncResult,
 )
-from odradek.broker.groups.consumer import assigning, membership
+from odradek.broker.groups.consumer import membership
 from odradek.broker.groups.consumer.config import MigrationPolicy
 from odradek.broker.groups.consumer.coordinator import ConsumerGroupCoordinator
 from odradek.broker.groups.consumer.embedded import EmbeddedSubscription, decode_subscription, encode_assignment
@@ -86,7 +86,7 @@ class ClassicMembers:
             groups.subscribe(update, member_id, wanted, owned=subscription.owned)
             # A group that turns classic leaves an assignment that is due to the members' own rebalance.
             if not (replaces_consumer and groups.will_downgrade(group) and group.epoch > group.target_epoch):
-                assigning.assign(update, groups.config.assignors)
+                groups.assigner.advance(update)
                 groups.reconcile(update, member_id, subscription.owned)
         except Exception:
             groups.undo(update)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING
 
+from odradek.broker.config._pace import Pace
 from odradek.broker.config.kafka4 import MIGRATION_POLICY, PROTOCOLS, never, value_of
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.groups.consumer.assignors import ASSIGNORS, configured
@@ -48,6 +49,7 @@ class ConsumerGroupConfig:
     migration_policy_with_kafka4: MigrationPolicy = MigrationPolicy.BIDIRECTIONAL
     has_kafka4: Callable[[], bool] = never
     regex_refresh_interval_ms: int = 600_000
+    pace: Pace = field(default_factory=Pace)
 
     @property
     def is_served(self) -> bool:
@@ -77,6 +79,7 @@ class ConsumerGroupConfig:
             migration_policy_with_kafka4=MigrationPolicy(value_of(config, MIGRATION_POLICY, has_kafka4=True).lower()),
             has_kafka4=has_kafka4,
             regex_refresh_interval_ms=config.get_int("group.consumer.regex.refresh.interval.ms"),
+            pace=Pace.of_broker(config, "consumer"),
         )
 
 

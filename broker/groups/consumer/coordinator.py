@@ -1,7 +1,7 @@
 """The coordinator of groups of the consumer protocol (KIP-848): heartbeats, leaving, and members that fail.
 
-A heartbeat does everything: it enters the group, changes the subscription, makes a new target assignment where one is
-due, and brings the member one step nearer to it. All its records are one batch, and the answer waits for it.
+A heartbeat does everything: it enters the group, changes the subscription, asks for a new target assignment where one
+is due, and brings the member one step nearer to it. All its records are one batch, and the answer waits for it.
 """
 
 from __future__ import annotations
@@ -9,10 +9,12 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import partial
 
+from odradek.broker.groups._assigner import Assigner
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.consumer import assigning, membership
-from odradek.broker.groups.consumer.assigning import MayDescribe
+from odradek.broker.groups.consumer.assigning import MayDescribe, _prepare
 from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Partitions
 from odradek.broker.groups.consumer.changes import SetCurrent, SetMember, SetTargetEpoch
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
@@ -36,6 +38,7 @@ from odradek.broker.groups.timers import MemberTimers
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import DelayedOperation, Purgatory
+from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.groups.consumer.coordinator")
 
@@ -56,6 +59,7 @@ class ConsumerGroupCoordinator:
         clock: Clock,
         migration: Migration,
         new_id: Callable[[], str],
+        scheduler: Scheduler | None = None,
     ) -> None:
         self._owned = owned
         self._writer = writer
@@ -66,6 +70,8 @@ class ConsumerGroupCoordinator:
         self._clock = clock
         self._migration = migration
         self._new_id = new_id
+        prepare = partial(_prepare, config.assignors)
+        self.assigner = Assigner(scheduler, clock.monotonic_ms, self.overrides.pace, prepare, Update, self.write)
 
     # --- life ---
 
@@ -129,7 +135,7 @@ class ConsumerGroupCoordinator:
             subscription = request.updated(group.members.get(member_id))
             self._expire_regexes(group, request.acl_version)
             self.subscribe(update, member_id, subscription, request.may_describe, request.owned)
-            assigning.assign(update, self.config.assignors)
+            self.assigner.advance(update)
             after = self.reconcile(update, member_id, request.owned)
         except Exception:
             self.undo(update)
@@ -217,7 +223,7 @@ class ConsumerGroupCoordinator:
         current = group.current(member_id)
         if not current.is_revoking(owned):
             return
-        wanted = {group.topics[name].topic_id for name in group.topics_of(member_id) if name in group.topics}
+        wanted = group.topic_ids_of(member_id)
         if gone := frozenset(each for each in current.assigned if each.topic_id not in wanted):
             update.make(
                 SetCurrent(
@@ -228,8 +234,11 @@ class ConsumerGroupCoordinator:
     def reconcile(self, update: Update, member_id: str, owned: Partitions | None) -> CurrentAssignment:
         """Bring a member one step nearer to its target; returns what it has then."""
         group = update.group
-        before = group.current(member_id)
-        after = reconcile(before, group.target_epoch, group.target(member_id), owned, group.is_free)
+        before, target = group.current(member_id), group.target(member_id)
+        if group.epoch > group.target_epoch:  # the target may be for an earlier subscription
+            wanted = group.topic_ids_of(member_id)
+            target = frozenset(each for each in target if each.topic_id in wanted)
+        after = reconcile(before, group.target_epoch, target, owned, group.is_free)
         if after is before:
             return before
         update.make(SetCurrent(member_id, after))

@@ -39,7 +39,6 @@ class ConsumerGroup(GroupBase, EpochGroup):
         super().__init__(group_id, successor_of)
         self.topics: Mapping[str, TopicMetadata] = {}
         self.members: dict[str, Subscription] = {}
-        self.targets: dict[str, Partitions] = {}
         self.static_members: dict[str, str] = {}
         self.regexes: dict[str, ResolvedRegex] = {}
         self.owners: dict[TopicIdPartition, str] = {}
@@ -51,6 +50,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
         self._current: dict[str, CurrentAssignment] = {}
         self._subscribers: Counter[str] = Counter()
         self._regex_users: Counter[str] = Counter()
+        self._votes: Counter[str] = Counter()
 
     @classmethod
     def make(cls, group_id: str, clock: Clock, successor_of: Group | None = None) -> ConsumerGroup:
@@ -64,6 +64,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
         if before is not None:
             _uncount(self._subscribers, before.topics)
             _uncount(self._regex_users, [before.regex] if before.regex else ())
+            _uncount(self._votes, [before.assignor] if before.assignor else ())
             if before.instance_id is not None and self.static_members.get(before.instance_id) == member_id:
                 del self.static_members[before.instance_id]
         if subscription is None:
@@ -73,6 +74,8 @@ class ConsumerGroup(GroupBase, EpochGroup):
         self._subscribers.update(subscription.topics)
         if subscription.regex:
             self._regex_users[subscription.regex] += 1
+        if subscription.assignor:
+            self._votes[subscription.assignor] += 1
         if subscription.instance_id is not None:
             self.static_members[subscription.instance_id] = member_id
         return before
@@ -149,6 +152,10 @@ class ConsumerGroup(GroupBase, EpochGroup):
         current = self.current(member_id)
         return current.state is MemberState.STABLE and current.epoch == self.target_epoch
 
+    @property
+    def weight(self) -> int:
+        return len(self.members) + sum(topic.partitions for topic in self.topics.values())
+
     def uses_regex(self, regex: str) -> bool:
         return regex in self._regex_users
 
@@ -161,6 +168,10 @@ class ConsumerGroup(GroupBase, EpochGroup):
         subscription = self.members[member_id]
         resolved = self.regexes.get(subscription.regex) if subscription.regex else None
         return subscription.topics if resolved is None else subscription.topics | resolved.topics
+
+    def topic_ids_of(self, member_id: str) -> frozenset[bytes]:
+        """Those of `topics_of` that exist."""
+        return frozenset(self.topics[name].topic_id for name in self.topics_of(member_id) if name in self.topics)
 
     def subscribed_topics(self) -> set[str]:
         """Names that any member subscribes to, whether they exist or not."""
@@ -178,7 +189,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
 
     def preferred_assignor(self, default: str) -> str:
         """The assignor that most members name; of several the first by name."""
-        votes = Counter(member.assignor for member in self.members.values() if member.assignor)
+        votes = self._votes
         return min(votes, key=lambda name: (-votes[name], name)) if votes else default
 
     @property

@@ -5,7 +5,8 @@ from __future__ import annotations
 import logging
 from collections.abc import Mapping
 
-from odradek.broker.config.group_keys import GROUP_KEYS, HEARTBEAT_INTERVAL_MS, SESSION_TIMEOUT_MS
+from odradek.broker.config._pace import Pace
+from odradek.broker.config.group_keys import ALL_GROUP_KEYS, HEARTBEAT_INTERVAL_MS, SESSION_TIMEOUT_MS
 from odradek.broker.config.keys import ConfigError, parse_value
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 
@@ -24,8 +25,8 @@ class GroupOverrides:
         values: dict[str, int] = {}
         for name, text in overrides.items():
             try:
-                if name in GROUP_KEYS:
-                    values[name] = parse_value(GROUP_KEYS[name], text)
+                if name in ALL_GROUP_KEYS and name.startswith("consumer."):
+                    values[name] = parse_value(ALL_GROUP_KEYS[name], text)
             except ConfigError as error:
                 logger.error("group %s: ignoring an invalid stored config: %s", group_id, error)
         if values:
@@ -40,6 +41,10 @@ class GroupOverrides:
     def heartbeat_interval_ms(self, group_id: str) -> int:
         """What members are told to beat at."""
         return self._get(group_id, HEARTBEAT_INTERVAL_MS, self._config.heartbeat_interval_ms)
+
+    def pace(self, group_id: str) -> Pace:
+        """When and where the group's assignments are computed."""
+        return self._config.pace.overridden("consumer", self._by_group.get(group_id, {}))
 
     def _get(self, group_id: str, name: str, default: int) -> int:
         found = self._by_group.get(group_id)

@@ -5,7 +5,7 @@ member gets it. What a member may do next depends on its state:
 
 | state | waits for | then goes on from |
 |---|---|---|
-| STABLE | a newer target assignment | its epoch |
+| STABLE | a newer target assignment, or a smaller one after it has unsubscribed | its epoch |
 | UNREVOKED_PARTITIONS | the member's word that it owns none of what is to be revoked | its epoch |
 | UNRELEASED_PARTITIONS | nothing: whatever became free is given at once | its epoch |
 | UNKNOWN | the member's word that it owns nothing, else FENCED_MEMBER_EPOCH | the target's epoch |
@@ -41,7 +41,7 @@ def reconcile(
     """
     match current.state:
         case MemberState.STABLE:
-            if current.epoch == target_epoch:
+            if current.epoch == target_epoch and current.assigned <= target:
                 return current
             return _next(current, current.epoch, target_epoch, target, owned, is_free)
         case MemberState.UNREVOKED_PARTITIONS:

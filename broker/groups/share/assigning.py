@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import hashlib
+from functools import partial
 
+from odradek.broker.groups._assigner import Job, Targets
 from odradek.broker.groups.consumer.assignors.spec import AssignorMember
 from odradek.broker.groups.consumer.metadata import ClusterTopics
 from odradek.broker.groups.consumer.model import CurrentAssignment
 from odradek.broker.groups.share.assignor import assign_shared
 from odradek.broker.groups.share.changes import SetCurrent, SetEpoch, SetTarget, SetTargetEpoch, ShareUpdate
-from odradek.broker.groups.share.group import ShareGroup
+from odradek.broker.groups.share.group import ShareGroup, ShareMember
 from odradek.broker.groups.share.ledger import Topics, only
+from odradek.broker.groups.update import GroupUpdate
 
 
 def refresh_epoch(update: ShareUpdate, cluster: ClusterTopics, *, is_subscription_changed: bool) -> bool:
@@ -28,9 +31,11 @@ def refresh_epoch(update: ShareUpdate, cluster: ClusterTopics, *, is_subscriptio
 
 def assign(update: ShareUpdate, cluster: ClusterTopics, now_ms: int) -> None:
     """Make the target assignment of the group's epoch if there is none yet."""
-    group = update.group
-    if group.epoch <= group.target_epoch:
-        return
+    if update.group.epoch > update.group.target_epoch:
+        _prepare(update.group, cluster, now_ms).run(update)
+
+
+def _prepare(group: ShareGroup, cluster: ClusterTopics, now_ms: int) -> Job[ShareGroup]:
     topics = _assignable(group, cluster)
     ids = {topic.name: topic_id for topic_id, topic in topics.items()}
     subscriptions = {member.topics for member in group.members.values()}
@@ -39,20 +44,26 @@ def assign(update: ShareUpdate, cluster: ClusterTopics, now_ms: int) -> None:
         member_id: AssignorMember(ids_of[member.topics], group.target(member_id))
         for member_id, member in group.members.items()
     }
-    partitions = {topic_id: topic.partitions for topic_id, topic in topics.items()}
-    for member_id, target in assign_shared(members, partitions).items():
-        if group.targets.get(member_id) != target:
-            update.make(SetTarget(member_id, target))
-    update.make(SetTargetEpoch(group.epoch, now_ms))
+    partitions, epoch = {topic_id: topic.partitions for topic_id, topic in topics.items()}, group.epoch
+
+    def apply(update: GroupUpdate[ShareGroup], targets: Targets) -> None:
+        for member_id, target in targets.items():
+            if member_id in group.members and group.targets.get(member_id) != target:
+                update.make(SetTarget(member_id, target))
+        update.make(SetTargetEpoch(epoch, now_ms))
+
+    return Job(partial(assign_shared, members, partitions), apply)
 
 
 def reconcile(update: ShareUpdate, member_id: str) -> CurrentAssignment:
     """Give a member its target at once, since nobody has to give a partition up first; returns what it has then."""
     group = update.group
-    before = group.current(member_id)
-    if before.epoch != group.target_epoch:
-        after = CurrentAssignment(group.target_epoch, before.epoch, assigned=group.target(member_id))
-        update.make(SetCurrent(member_id, after))
+    before, target = group.current(member_id), group.target(member_id)
+    if group.epoch > group.target_epoch:  # the target may be for an earlier subscription
+        names, known = group.members.get(member_id, ShareMember()).topics, group.ledger.initialized
+        target = frozenset(each for each in target if each.topic_id in known and known[each.topic_id].name in names)
+    if before.epoch != group.target_epoch or before.assigned != target:
+        update.make(SetCurrent(member_id, CurrentAssignment(group.target_epoch, before.epoch, assigned=target)))
     return group.current(member_id)
 
 

@@ -6,7 +6,7 @@ that leaves no member idle, and the members' numbers of partitions in the pool d
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Collection, Iterator, Mapping
 
 from odradek.broker.groups.consumer.assignors.spec import Members, Partitions, TopicIdPartition
@@ -65,6 +65,9 @@ def _spread(pool: Partitions, before: Mapping[str, list[TopicIdPartition]]) -> d
     free = seats.elements()
     for share in shares.values():
         share += [next(free) for _ in range(quota - len(share))]
+    short = deque(share for share in shares.values() if len(share) == quota)
     for partition in free:
-        next(share for share in shares.values() if len(share) == quota and partition not in share).append(partition)
+        index = next(index for index, share in enumerate(short) if partition not in share)
+        short[index].append(partition)
+        del short[index]
     return shares

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from functools import partial
 
+from odradek.broker.groups._assigner import Assigner
 from odradek.broker.groups.consumer.metadata import TopicsView
 from odradek.broker.groups.consumer.requests import HeartbeatCallback, HeartbeatResult
 from odradek.broker.groups.epoch_group import Done
@@ -17,6 +18,7 @@ from odradek.broker.groups.meters import GroupMeters
 from odradek.broker.groups.records.writer import GroupWriter
 from odradek.broker.groups.share import assigning, assignor
 from odradek.broker.groups.share.admin import ShareGroupAdmin
+from odradek.broker.groups.share.assigning import _prepare
 from odradek.broker.groups.share.changes import SetCurrent, SetMember, SetTarget, ShareUpdate
 from odradek.broker.groups.share.directory import ShareDirectory
 from odradek.broker.groups.share.group import ShareGroup, ShareGroupState, ShareMember
@@ -57,6 +59,14 @@ class ShareGroupCoordinator:
         self._clock = clock
         self._meters = meters
         self._services = services
+        self._assigner: Assigner[ShareGroup] = Assigner(
+            scheduler,
+            clock.monotonic_ms,
+            lambda group_id: services.settings_of(group_id).pace,
+            lambda group: _prepare(group, topics(), clock.wall_ms()),
+            ShareUpdate,
+            self._write,
+        )
         jobs = StateJobs(self._directory, scheduler, services)
         self._upkeep = Upkeep(jobs, topics, scheduler, services)
         self.admin = ShareGroupAdmin(self._directory, jobs, self._upkeep, topics, services)
@@ -158,7 +168,7 @@ class ShareGroupCoordinator:
         is_changed = after.topics != before.topics
         if assigning.refresh_epoch(update, cluster, is_subscription_changed=is_changed):
             self._meters.share_rebalances.mark()
-        assigning.assign(update, cluster, self._clock.wall_ms())
+        self._assigner.advance(update)
         had = group.current(member_id)
         has = assigning.reconcile(update, member_id)
         self._restart_session(group, member_id)

@@ -54,7 +54,6 @@ class ShareGroup(EpochGroup):
         self.metadata_hash = 0
         self.target_timestamp = 0
         self.members: dict[str, ShareMember] = {}
-        self.targets: dict[str, Partitions] = {}
         self.assignments: dict[str, CurrentAssignment] = {}
         self.ledger = Ledger()
         # Not stored: the running job on the state of its partitions and those that wait, and whether upkeep is due.
@@ -72,6 +71,10 @@ class ShareGroup(EpochGroup):
     def target(self, member_id: str) -> Partitions:
         """What a member should have."""
         return self.targets.get(member_id, NO_PARTITIONS)
+
+    @property
+    def weight(self) -> int:
+        return len(self.members) + sum(len(topic.partitions) for topic in self.ledger.initialized.values())
 
     def subscribed(self, cluster: ClusterTopics) -> Topics:
         """All partitions of the existing topics that a member subscribes to."""

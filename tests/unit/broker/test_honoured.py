@@ -142,8 +142,6 @@ def other_value(name: str) -> str:
         "ssl.trustmanager.algorithm": "SunX509",
         "auto.include.jmx.reporter": "false",
         "log.message.format.version": "2.8",
-        "group.consumer.assignor.offload.enable": "false",
-        "group.share.assignor.offload.enable": "false",
         "group.coordinator.cached.buffer.max.bytes": "600000",
         "share.coordinator.cached.buffer.max.bytes": "600000",
     }

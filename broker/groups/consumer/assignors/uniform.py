@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 from collections import deque
 from collections.abc import Iterable
 
@@ -64,9 +65,13 @@ class _Heterogeneous:
         )
         self._owner: dict[TopicIdPartition, str] = {}
         self._size = dict.fromkeys(members, 0)
+        # Topics with the same subscribers share a heap of (size, member). An entry's size may be too low.
+        self._heap_of_topic: dict[bytes, list[tuple[int, str]]] = {}
+        self._heaps_of_member: dict[str, list[list[tuple[int, str]]]] = {name: [] for name in members}
 
     def assign(self) -> dict[str, Partitions]:
         self._keep()
+        self._build_heaps()
         for partition in self._order:
             if partition not in self._owner:
                 self._give(partition, self._least_loaded(partition.topic_id))
@@ -83,6 +88,15 @@ class _Heterogeneous:
             for partition in sorted(member.current & existing):
                 if partition.topic_id in member.topics and partition not in self._owner:
                     self._give(partition, name)
+
+    def _build_heaps(self) -> None:
+        heaps: dict[tuple[str, ...], list[tuple[int, str]]] = {}
+        for topic, names in self._subscribers.items():
+            heap = self._heap_of_topic[topic] = heaps.setdefault(tuple(names), [])
+            if not heap:
+                heap += sorted((self._size[name], name) for name in names)
+                for name in names:
+                    self._heaps_of_member[name].append(heap)
 
     def _level(self) -> None:
         movable = [partition for partition in self._order if len(self._subscribers[partition.topic_id]) > 1]
@@ -107,12 +121,17 @@ class _Heterogeneous:
                     self._give(partition, target)
 
     def _least_loaded(self, topic: bytes) -> str:
-        return min(self._subscribers[topic], key=lambda name: (self._size[name], name))
+        heap = self._heap_of_topic[topic]
+        while heap[0][0] != self._size[name := heap[0][1]]:
+            heapq.heapreplace(heap, (self._size[name], name))
+        return name
 
     def _give(self, partition: TopicIdPartition, name: str) -> None:
         before = self._owner.get(partition)
         if before is not None:
             self._size[before] -= 1
+            for heap in self._heaps_of_member[before]:
+                heapq.heappush(heap, (self._size[before], before))
         self._owner[partition] = name
         self._size[name] += 1
 

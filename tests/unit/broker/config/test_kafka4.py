@@ -60,7 +60,7 @@ def test_share_group_configs_need_the_feature():
     with pytest.raises(ConfigError, match="odradek features enable kafka4"):
         validate_group_overrides(overrides, config())
     validate_group_overrides(overrides, config(), has_kafka4=True)
-    assert [line.split()[0] for line in group_warnings(overrides)] == ["share.assignment.interval.ms"]
+    assert not list(group_warnings(overrides))
 
 
 def test_new_keys_are_not_described_without_the_feature():
