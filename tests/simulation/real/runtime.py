@@ -93,6 +93,14 @@ class Runtime:
         self._sequence += 1
         heapq.heappush(self._heap, (self.now_ns + max(0, round(ms * 1e6)), self._sequence, what, None))
 
+    def fail(self, error: Exception) -> None:
+        """End the run with an error that is found on a broker's thread, which would catch it."""
+
+        def raise_it() -> None:
+            raise error
+
+        self.after(0, raise_it)
+
     # -- threads -------------------------------------------------------------------------------------------------------
 
     def spawn(self, process: Process, run: Callable[[], object], name: str) -> Task:

@@ -2,16 +2,9 @@
 
 from __future__ import annotations
 
-import gc
-import logging
 import pkgutil
-import shutil
-import tempfile
 from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass, field
-from functools import partial
 from importlib import import_module
 from pathlib import Path
 from random import Random
@@ -26,11 +19,11 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster, SimBroker
-from tests.simulation.real.watchdog import watched
+from tests.simulation.seeds import Outcome, run_seed
 from tests.simulation.tiered.clients import LEDGER, PARTITIONS, PASSING, Consumer, LastConsumer, Writer
 from tests.simulation.tiered.faults import Faults
 from tests.simulation.tiered.histories import local_nodes, path
-from tests.simulation.tiered.judge import Judge, _raise
+from tests.simulation.tiered.judge import Judge
 from tests.simulation.tiered.orders import Operator, topic_config
 from tests.simulation.tiered.store import Server, SimulatedStore
 from tests.support.memory_store import MemoryStore
@@ -65,16 +58,7 @@ VARIED = {
     "replica.fetch.max.bytes": ("900", "400"),  # a follower refuses a response that exceeds its segment size
     "replica.high.watermark.checkpoint.interval.ms": ("500", "5000"),
 }
-_PROGRAMMING_ERRORS = (AssertionError, TypeError, AttributeError, NameError, LookupError, ValueError, RuntimeError)
 _TOLD = ("log.remote", "broker.tiering", "log.truncation", "log.partition_log")
-
-
-@dataclass
-class Outcome:
-    trace: list[str]
-    counts: Counter[str] = field(default_factory=Counter)
-    """What happened, to show that the seeds reach what they are meant to."""
-    error: Exception | None = None
 
 
 class Run:
@@ -250,40 +234,6 @@ def _first(obstacles: Iterator[str | None]) -> str | None:
     return next(filter(None, obstacles), None)
 
 
-class _Lines(logging.Handler):
-    """Brokers survive most exceptions and only log them."""
-
-    def __init__(self, run: Run) -> None:
-        super().__init__()
-        self._run = run
-
-    def emit(self, record: logging.LogRecord) -> None:
-        cluster, thread = self._run.cluster, self._run.cluster.runtime.current
-        if thread is None:
-            return
-        error = record.exc_info[1] if record.exc_info else None
-        if isinstance(error, _PROGRAMMING_ERRORS):
-            broken = InvariantBroken(Invariant.NO_PROGRAMMING_ERROR, cluster.shown(self.format(record)))
-            cluster.runtime.after(0, partial(_raise, broken))
-        if record.name.startswith(_TOLD) or record.levelno >= logging.ERROR:
-            reason = "" if error is None else f": {error!r}"
-            cluster.note(cluster.shown(f"{thread.process.name}: {record.getMessage()}{reason}"))
-
-
-@contextmanager
-def _logged(run: Run) -> Iterator[None]:
-    handlers, logging.root.handlers = logging.root.handlers, [_Lines(run)]
-    levels = {logger: logger.level for logger in map(logging.getLogger, _TOLD)}
-    for logger in levels:
-        logger.setLevel(logging.INFO)
-    try:
-        yield
-    finally:
-        logging.root.handlers = handlers
-        for logger, level in levels.items():
-            logger.setLevel(level)
-
-
 def import_tiering() -> None:
     """Brokers import it only when they start, which is too late for its threads to be replaced."""
     for package in ("odradek.log._remote", "odradek.broker._tiering", "odradek.broker.assembly"):
@@ -292,19 +242,5 @@ def import_tiering() -> None:
 
 
 def run(seed: int, scenario: Callable[[int, Path], Any] = Run) -> Outcome:
-    """Run one seed in a directory of its own."""
     import_tiering()
-    directory = Path(tempfile.mkdtemp(prefix="sim-", dir="/dev/shm" if Path("/dev/shm").is_dir() else None))
-    one = scenario(seed, directory)
-    outcome = Outcome(one.cluster.trace, one.counts)
-    gc.disable()
-    try:
-        with _logged(one), one.cluster, watched(one.cluster.runtime):
-            try:
-                one.go()
-            except Exception as error:
-                outcome.error = error
-    finally:
-        gc.enable()
-        shutil.rmtree(directory, ignore_errors=True)
-    return outcome
+    return run_seed(seed, scenario, _TOLD)
