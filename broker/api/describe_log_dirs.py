@@ -32,6 +32,7 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResponse,
     DescribeLogDirsResult,
     DescribeLogDirsTopic,
+    UncheckedSegment,
 )
 
 if TYPE_CHECKING:
@@ -81,7 +82,13 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
 
 def _add_damage(response: DescribeLogDirsResponse, logs: LogManager) -> None:
     """Of all logs. First what is pending, so that 0 comes with all that the checks have found."""
-    response.scrub_pending, response.scrub_age_ms = logs.scrubber.pending, logs.scrubber.age_ms
+    scrubber = logs.scrubber
+    response.scrub_pending, response.scrub_age_ms = scrubber.pending, scrubber.age_ms
+    response.scrub_started_ms, response.scrub_has_completed = scrubber.started_ms, scrubber.has_completed
+    response.scrub_unchecked = [
+        UncheckedSegment(topic=tp.topic, partition=tp.partition, base_offset=base, reason=reason)
+        for tp, base, reason in scrubber.unchecked()
+    ]
     for log in logs.all_logs():
         topic, partition = log.topic_partition
         response.damage += [

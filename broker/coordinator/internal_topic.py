@@ -180,18 +180,16 @@ def read_batches(log: PartitionLog, chunk_bytes: int) -> Iterator[Batch]:
         raise CorruptRecordError(f"{log.topic_partition} is damaged at {damage[0]}")
     while position < end:
         found = log.read(position, chunk_bytes, min_one_message=True)
-        try:
-            data = found.records.read()
-        finally:
-            found.records.release()
         base = found.fetch_offset_metadata.segment_base_offset
         later = log.local.segments.higher(base)
         offsets = range(base, later.base_offset if later else log.log_end_offset)
         try:
-            batches = list(verified(iter_entries(data), offsets))
+            batches = list(verified(iter_entries(found.records.read()), offsets))
         except CorruptRecordError:
             suspect(log, base)
             raise
+        finally:
+            found.records.release()
         following = position
         # The last of several is read again, so that the batch behind it can show whether its offset is right.
         for batch in batches[:-1] or batches:

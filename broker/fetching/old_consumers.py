@@ -6,13 +6,12 @@ Fetch 0 and 1 know messages of magic 0, 2 and 3 those of magic 1; zstd is known 
 from __future__ import annotations
 
 import logging
-import os
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from odradek.log._disk import watched
 from odradek.log.errors import LogError
+from odradek.log.files._read_errors import read_at
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.partition.down_conversion import Convert, is_too_new
 from odradek.log.records.batch import MAGIC_OFFSET
@@ -93,7 +92,7 @@ def _begins_too_new(records: LogFileRange | MemoryRange, magic: int) -> bool:
         first = records.read_at(MAGIC_OFFSET, 1)
     else:
         at = records.position + MAGIC_OFFSET
-        first = watched(os.pread, records.fd, 1, at) if records.size > MAGIC_OFFSET else b""
+        first = read_at(records.fd, 1, at) if records.size > MAGIC_OFFSET else b""
     return bool(first) and first[0] > magic
 
 

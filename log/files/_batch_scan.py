@@ -15,6 +15,7 @@ from typing import NamedTuple
 from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, LogError
+from odradek.log.files._read_errors import PAGE_BYTES, Read, read_around
 from odradek.log.files.file_records import FileRecords
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
@@ -31,9 +32,8 @@ from odradek.log.records.record import iter_keys
 
 READ_BYTES = 1 << 18
 _LARGE_BYTES = 1 << 23
+UNREADABLE = "cannot be read from the disk"
 
-Read = Callable[[int, int], bytes]
-"""(size, position), as `os.pread`."""
 EpochAt = Callable[[int], int | None]
 
 
@@ -67,9 +67,11 @@ class BatchScan:
         self._chunk, self._chunk_start = memoryview(b""), 0
         self.headers = 0
         """See `Seal.headers`."""
+        self.unreadable: set[int] = set()
+        """The numbers of the pages that the disk could not read."""
 
     def __iter__(self) -> Iterator[Intact | Broken]:
-        """In the order of the file. Raises what `read` raises."""
+        """In the order of the file. Raises what `read` raises, apart from read errors."""
         position, following, reason = 0, self._offsets.start, ""
         for found in self._judged():
             if isinstance(found, str):
@@ -137,6 +139,8 @@ class BatchScan:
 
     def _batch_at(self, position: int) -> Intact | str:
         head = self._bytes(position, MIN_SIZE_FOR_MAGIC)
+        if self.unreadable and self._is_unreadable(position, len(head)):
+            return UNREADABLE
         if len(head) < MIN_SIZE_FOR_MAGIC:
             return "the file ends inside a batch"
         size, magic = _size_of(head), head[MAGIC_OFFSET]
@@ -148,6 +152,8 @@ class BatchScan:
         if position + size > self._size or (size > _LARGE_BYTES and not self._may_begin(position + size)):
             return f"no whole batch of {size} bytes"
         data = self._bytes(position, size)
+        if self.unreadable and self._is_unreadable(position, size):  # zeros can have the right checksum
+            return UNREADABLE
         try:
             batch = RecordBatch(data) if magic == 2 else LegacyBatch(data)
         except CorruptRecordError as error:
@@ -156,8 +162,11 @@ class BatchScan:
             return "wrong checksum"
         return Intact(position, batch.base_offset if magic == 2 else batch.last_offset, batch)
 
+    def _is_unreadable(self, position: int, size: int) -> bool:
+        return not self.unreadable.isdisjoint(range(position // PAGE_BYTES, (position + size - 1) // PAGE_BYTES + 1))
+
     def _may_begin(self, position: int) -> bool:
-        head = self._read(MIN_SIZE_FOR_MAGIC, position)
+        head, _ = read_around(self._read, MIN_SIZE_FOR_MAGIC, position)
         return position == self._size or int.from_bytes(head[:8]) in self._offsets or not any(head)
 
     def _next_batch(self, damaged: int) -> int:
@@ -186,7 +195,9 @@ class BatchScan:
             return memoryview(b"")
         if at < 0 or at + size > len(self._chunk):
             wanted = min(max(size, READ_BYTES), self._size - position)
-            self._chunk, self._chunk_start, at = memoryview(self._read(wanted, position)), position, 0
+            data, unreadable = read_around(self._read, wanted, position)
+            self.unreadable.update(each.start // PAGE_BYTES for each in unreadable)
+            self._chunk, self._chunk_start, at = memoryview(data), position, 0
         return self._chunk[at : at + size]
 
 

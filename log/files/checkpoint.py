@@ -13,6 +13,7 @@ from typing import Generic, TypeVar
 
 from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.errors import CorruptCheckpointError, StorageError
+from odradek.log.files._read_errors import read_file
 from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.records.checksum import crc32c
@@ -264,7 +265,7 @@ def _checked_text(lines: Iterable[str]) -> bytes:
 def _read_checked(path: str) -> list[str] | None:
     """The lines that `_write_checked` was given; None if the file is missing or damaged. Raises `OSError`."""
     try:
-        content = with_spare(lambda: watched(Path.read_bytes, Path(path)))
+        content = read_file(path) or b""
     except FileNotFoundError:
         return None
     data, checksum = content[:-9], content[-9:]

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from odradek.log._disk import full_sync, watched
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files._read_errors import read_at
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
@@ -162,7 +163,7 @@ class FileRecords(MovableFile):
         position = start
         head, delta = _OFFSET_AND_SIZE.unpack_from, _INT.unpack_from
         while end - position > HEADER_TO_MAGIC:
-            chunk = watched(os.pread, fd, min(_SCAN_BYTES, end - position), position)
+            chunk = read_at(fd, min(_SCAN_BYTES, end - position), position, _UNCHECKED_FIELDS.size)
             at, limit = 0, len(chunk) - 27
             if limit < 0:
                 break
@@ -196,7 +197,7 @@ class FileRecords(MovableFile):
         while end - position > HEADER_TO_MAGIC:
             at = position - chunk_start
             if at + 27 > len(chunk):
-                chunk = watched(os.pread, file.fd, min(scan_bytes, end - position), position)
+                chunk = read_at(file.fd, min(scan_bytes, end - position), position, _UNCHECKED_FIELDS.size)
                 chunk_start, at = position, 0
                 if len(chunk) <= HEADER_TO_MAGIC:
                     return
@@ -249,7 +250,7 @@ class FileRecords(MovableFile):
             at = position - chunk_start
             if at + header > len(chunk):
                 wanted = min(_ORDER_BYTES, max(until - position, 0) + header) if 0 < size <= _SCAN_BYTES else header
-                chunk = watched(os.pread, fd, wanted, position)
+                chunk = read_at(fd, wanted, position, header)
                 chunk, chunk_start, at = chunk.ljust(header, b"\0"), position, 0  # the smallest message is shorter
             offset, length, epoch, magic, delta = fields(chunk, at)
             size, last = length + LOG_OVERHEAD, offset + delta if magic == 2 else offset
@@ -297,7 +298,7 @@ class FileRecords(MovableFile):
                     yield position, chunk[at : at + need]
                     position += need
                     continue
-            chunk = memoryview(watched(os.pread, file.fd, min(max(read_bytes, need), end - position), position))
+            chunk = memoryview(read_at(file.fd, min(max(read_bytes, need), end - position), position, need))
             chunk_start = position
             if len(chunk) < need:
                 return

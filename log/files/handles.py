@@ -11,6 +11,7 @@ from contextlib import suppress
 from threading import Lock, RLock
 
 from odradek.log._disk import watched
+from odradek.log.files._read_errors import read_at
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.timer.sharing import shared
 
@@ -21,19 +22,11 @@ _DESCRIPTORS = 16_384
 
 
 def pread_fully(fd: int, size: int, position: int) -> bytes:
-    """Exactly `size` bytes at `position`. Raises `EOFError` if the file ends early."""
-    data = watched(os.pread, fd, size, position)
-    if len(data) == size:
-        return data
-    parts = [data]
-    got = len(data)
-    while got < size and data:
-        data = watched(os.pread, fd, size - got, position + got)
-        parts.append(data)
-        got += len(data)
-    if got < size:
-        raise EOFError(f"file ended after {got} of {size} bytes at position {position}")
-    return b"".join(parts)
+    """Exactly `size` bytes at `position`. Raises `EOFError` if the file ends early, and what `read_at` raises."""
+    data = read_at(fd, size, position)
+    if len(data) < size:
+        raise EOFError(f"file ended after {len(data)} of {size} bytes at position {position}")
+    return data
 
 
 def pwrite_fully(fd: int, data: bytes | bytearray | memoryview, position: int) -> None:

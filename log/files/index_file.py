@@ -20,6 +20,7 @@ from typing import ClassVar
 
 from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.errors import CorruptIndexError, LogError
+from odradek.log.files._read_errors import read_at
 from odradek.log.files.handles import MovableFile, pread_fully, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within, with_descriptor
 
@@ -218,7 +219,7 @@ class IndexFile(MovableFile):
                 raise CorruptIndexError(f"index file {self.path} has {actual} bytes where {self._length} were written")
             # Wait for the disk here: a page fault would stop every thread of the interpreter.
             for position in range(0, self.used_bytes, _READ_AHEAD_BYTES):
-                watched(os.pread, fd, min(_READ_AHEAD_BYTES, self.used_bytes - position), position)
+                read_at(fd, min(_READ_AHEAD_BYTES, self.used_bytes - position), position)
             mapping = with_descriptor(self._bound, self, lambda: mmap.mmap(fd, self._length, access=mmap.ACCESS_READ))
         finally:
             if opened:

@@ -18,6 +18,7 @@ from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files._batch_scan import Intact, intact_in
+from odradek.log.files._read_errors import read_at
 from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.file_records import BatchPosition, FileRecords
@@ -206,7 +207,7 @@ class LogSegment:
         if last is None:
             return -1
         file = self.records.open()
-        return _max_timestamp_of(memoryview(watched(os.pread, file.fd, HEADER_SIZE, last.position)))
+        return _max_timestamp_of(memoryview(read_at(file.fd, HEADER_SIZE, last.position)))
 
     def _written_since_ms(self, now_ms: int) -> int | None:
         """About when the first batch was written; None if there is none. Only a first call reads the disk.

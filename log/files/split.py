@@ -7,8 +7,10 @@ the cleaner's swap protocol, so that a crash at any step loses nothing.
 from __future__ import annotations
 
 import os
+from functools import partial
 
 from odradek.log._disk import full_sync, watched, watched_close
+from odradek.log.files._read_errors import read_around
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import write_fully
@@ -50,13 +52,13 @@ def _parts(source: FileRecords, base_offset: int) -> list[tuple[int, int, int]]:
 
 
 def copy_range(source: FileRecords, start: int, end: int, path: str) -> None:
-    """Write the bytes from `start` to `end` to the file `path` and sync it. Raises `OSError`."""
+    """Write the bytes from `start` to `end` to the file `path` and sync it; zeros if unreadable. Raises `OSError`."""
     fd = watched(os.open, path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
     try:
         position = start
         while position < end:
             file = source.open()  # Held: the descriptor closes with its last reference.
-            data = watched(os.pread, file.fd, min(_COPY_BYTES, end - position), position)
+            data, _ = read_around(partial(watched, os.pread, file.fd), min(_COPY_BYTES, end - position), position)
             if not data:  # the file has lost its end
                 break
             write_fully(fd, data)

@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from odradek.log._disk import full_sync, watched
 from odradek.log.errors import CorruptIndexError, InconsistentMetadataError
+from odradek.log.files._read_errors import read_at
 from odradek.log.files.file_range import OpenFile
 from odradek.log.files.handles import MovableFile, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
@@ -188,7 +189,7 @@ class TransactionIndex(MovableFile):
         file = self._open(os.O_RDONLY)
         for number in range(first, len(sums)):
             start = number * _BLOCK_BYTES
-            data = watched(os.pread, file.fd, min(_BLOCK_BYTES, self._size - start), start)
+            data = read_at(file.fd, min(_BLOCK_BYTES, self._size - start), start)
             if zlib.crc32(data, sums[number - 1] if number else 0) != sums[number]:
                 raise CorruptIndexError(f"{self.path} has changed at or after byte {start}")
             yield start, data
@@ -202,7 +203,7 @@ class TransactionIndex(MovableFile):
                 file = self._open(os.O_RDONLY)
                 size = watched(os.fstat, file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE
                 for start in range(0, size, _BLOCK_BYTES):
-                    data = watched(os.pread, file.fd, min(_BLOCK_BYTES, size - start), start)
+                    data = read_at(file.fd, min(_BLOCK_BYTES, size - start), start)
                     sums.append(zlib.crc32(data, _last(sums)))
                     for version, _, _, offset, _ in ENTRY.iter_unpack(data):
                         is_ordered &= version >> 8 == VERSION and (last is None or last < offset)
@@ -239,7 +240,7 @@ def _last(sums: list[int]) -> int:
 
 
 def _last_offset_at(file: OpenFile, position: int) -> int:
-    offset: int = ENTRY.unpack(watched(os.pread, file.fd, ENTRY_SIZE, position).ljust(ENTRY_SIZE, b"\0"))[3]
+    offset: int = ENTRY.unpack(read_at(file.fd, ENTRY_SIZE, position).ljust(ENTRY_SIZE, b"\0"))[3]
     return offset
 
 

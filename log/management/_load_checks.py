@@ -6,6 +6,7 @@ Such a segment gets the scrub's check, which rebuilds its indexes and leaves its
 
 from __future__ import annotations
 
+import errno
 import logging
 from collections.abc import Collection
 from contextlib import suppress
@@ -14,7 +15,9 @@ from pathlib import Path
 
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, InconsistentMetadataError
+from odradek.log.files._batch_scan import intact_in
 from odradek.log.files._damage_file import Damage, read_damage
+from odradek.log.files._read_errors import PAGE_BYTES, UnreadableError
 from odradek.log.files._seals import UNKNOWN, Seal, is_seal, lost_bases, read_seals, sync_seals, unseal, write_seal
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, offset_file, offset_of, segment_bases
@@ -30,6 +33,9 @@ from odradek.log.partition.local_log import LogEnvironment, open_segment
 from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("log.management.loader")
+
+_CUT_PAGES = 4
+"""Unreadable pages at the end of a log that may be cut. They cannot be saved, so more of them fail the directory."""
 
 
 class LoadChecks:
@@ -68,12 +74,14 @@ class LoadChecks:
         if seal is None and any((each.segment, each.last_offset + 1) == (base, end_offset) for each in self._recorded):
             seal = Seal.of_loss(end_offset)  # or its lost end would pass for compaction
             write_seal(self._directory, base, seal)
-        is_as_sealed = seal is None or (seal.size, seal.max_timestamp) == (segment.size, segment.max_timestamp[0])
-        if not (is_as_sealed and self._has_sound_files(segment, end_offset, names)):
-            self._apply(segment, self._check(segment, end_offset, seal))
+        with suppress(UnreadableError):
+            is_as_sealed = seal is None or (seal.size, seal.max_timestamp) == (segment.size, segment.max_timestamp[0])
+            if is_as_sealed and self._has_sound_files(segment, end_offset, names):
+                return
+        self._apply(segment, self._check(segment, end_offset, seal))
 
     def check_last(self, segment: LogSegment, recovery_point: int, names: Collection[str]) -> bool:
-        """After a clean stop. Returns whether its end was cut; damage before that closes the segment and stays."""
+        """Returns whether its end was cut; damage before that closes the segment and stays."""
         base, end = segment.base_offset, None
         with suppress(CorruptRecordError, CorruptIndexError):
             end = segment.read_next_offset()
@@ -91,18 +99,37 @@ class LoadChecks:
             if _end_of(bounded) < recovery_point and (not check.damage or len(bounded.intact) >= len(check.intact)):
                 check = bounded
         size, end = check.intact[-1][0].stop if check.intact else 0, _end_of(check)
-        is_cut = size < segment.size
+        unread = [page for page in check.unreadable.get(LOG_SUFFIX, ()) if (page + 1) * PAGE_BYTES > size]
+        is_cut = size < segment.size and not (unread and end < recovery_point)
         if is_cut:
+            if len(unread) > _CUT_PAGES:
+                raise OSError(errno.EIO, f"{len(unread)} pages at the end cannot be read", segment.path)
             logger.warning("%s: truncating %d bytes after the last intact batch", segment.path, segment.size - size)
             salvage_tail(segment.records, size)
             segment.records.truncate(size)
             segment.records.flush()
+        elif unread:
+            end = max(end, recovery_point)
         check = self._check(segment, end, has_changed_aborts=not self._has_sealed_aborts(segment))
         if check.damage:  # before the indexes: once they lead past the damage, no later start would notice it
             self._segments.add(open_segment(self._directory, end, self._config, self._env, create=True))
             fsync_directory(self._directory)
         self._apply(segment, check)
         return is_cut
+
+    def check_unreadable(self, segment: LogSegment, recovery_point: int) -> bool:
+        """In place of a recovery that has met a read error. Returns whether the end of the log was cut."""
+        following = self._segments.higher(segment.base_offset)
+        segment.become_inactive()
+        segment.records.dirty = True
+        for _, offset, batch in intact_in(segment.records, segment.base_offset):
+            if batch.partition_leader_epoch >= 0:
+                self._epochs.confirm(batch.partition_leader_epoch, offset)
+        self._epochs.flush()
+        if following is None:
+            return self.check_last(segment, recovery_point, ())
+        self.check_closed(segment, following.base_offset, ())
+        return False
 
     def record(self, log: PartitionLog) -> None:
         """Raises `StorageError`."""
@@ -127,7 +154,9 @@ class LoadChecks:
 
     def _has_sealed_aborts(self, segment: LogSegment) -> bool:
         seal = self._seals.get(segment.base_offset)
-        return seal is None or seal.aborts == segment.txn_index.checksum
+        with suppress(UnreadableError):
+            return seal is None or seal.aborts == segment.txn_index.checksum
+        return False
 
     def _check(
         self, segment: LogSegment, end_offset: int, seal: Seal | None = None, *, has_changed_aborts: bool = False

@@ -9,6 +9,7 @@
 
 from __future__ import annotations
 
+import errno
 import logging
 import mmap
 import os
@@ -20,6 +21,7 @@ from typing import NamedTuple
 from odradek.log._disk import watched
 from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import Intact
+from odradek.log.files._read_errors import Spread
 from odradek.log.files.checkpoint import _checked_text, _read_checked, replace_file
 from odradek.log.management.log_table import LogTable
 from odradek.log.partition._damage import change_damage, damage_of
@@ -39,6 +41,8 @@ _SEGMENT_BYTES = 1 << 17
 _REST_FACTOR = 9
 _MIN_REST_MS, _MAX_REST_MS = 30_000, 86_400_000
 _STORE_MS = 60_000
+_ATTEMPTS = 3
+_COMPLETE = "complete"  # release 0.4.0, which does not write it, counted passes whose checks had failed
 
 
 class _Place(NamedTuple):
@@ -78,8 +82,12 @@ class Scrubber:
         self.rate = 0
         self._metrics = metrics
         self._workers = workers
-        self.completed_ms = env.clock.wall_ms()
-        """When the last pass ended; before the first, when the scrub first ran on these directories."""
+        self.started_ms = self.completed_ms = env.clock.wall_ms()
+        """When the last complete pass ended; before the first, when the scrub first ran on these directories."""
+        self.has_completed = False
+        self._unchecked: dict[_Place, str] = {}
+        """Why the last check of a segment failed. Under the lock."""
+        self._spread = Spread()
         self._table = table
         self._live_dirs = live_dirs
         self._env = env
@@ -123,6 +131,18 @@ class Scrubber:
         """The segments that were asked for and have not been checked yet."""
         with self._lock:
             return len(self._suspicions) + len(self._requests)
+
+    def unchecked(self) -> list[tuple[TopicPartition, int, str]]:
+        """The segments whose last check failed, by their base offsets, with the reason."""
+        with self._lock:
+            for place in list(self._unchecked):
+                if not self._exists(place):
+                    del self._unchecked[place]
+            return [(*place, reason) for place, reason in self._unchecked.items()]
+
+    def _exists(self, place: _Place) -> bool:
+        log = self._table.current.get(place.partition)
+        return log is not None and not log.has_failed and log.local.segments.get(place.base_offset) is not None
 
     def _count_damage(self) -> int:
         return sum(len(damage_of(log)) for log in self._table.all() if log.damage)
@@ -197,7 +217,8 @@ class Scrubber:
             rest_ms = min(max(_REST_FACTOR * (now - self._pass_started_ms), _MIN_REST_MS), _MAX_REST_MS)
             had_segments = self._position != _START
             self._position, self._unvisited, self._pass_due_ms = _START, None, now + rest_ms
-            self.completed_ms = self._env.clock.wall_ms()
+            if not self.unchecked():
+                self.completed_ms, self.has_completed = self._env.clock.wall_ms(), True
             self._has_news |= had_segments
         return self._pass
 
@@ -215,19 +236,33 @@ class Scrubber:
                 cost += _BATCH_BYTES + (found.batch.size_in_bytes if isinstance(found, Intact) else 0)
                 if cost >= _STEP_BYTES:
                     return cost
-        except LogError as error:
-            logger.warning("%s: cannot check segment %d: %s", *queue.current[0], error)
+        except Exception as error:  # whatever it is, the segment has not passed
+            is_bug = not isinstance(error, LogError)
+            logger.warning("%s: cannot check segment %d: %s", *queue.current[0], error, exc_info=is_bug)
+            with self._lock:
+                self._unchecked[queue.current[0]] = repr(error) if is_bug else str(error)
         if queue is self._pass:
             self._position, self._has_news = queue.current[0], True
         queue.current = None
         return cost
 
     def _steps(self, place: _Place, queue: _Queue) -> Steps:
-        log, started = self._table.current.get(place.partition), self._env.clock.monotonic_ms()
-        if log is None:
-            return None
-        known = log.damage
-        check = yield from scrub_in_steps(log, place.base_offset, read_sparing_cache)
+        started = self._env.clock.monotonic_ms()
+        for _ in range(_ATTEMPTS):  # a cut, a cleaning or a move voids a check
+            if (log := self._table.current.get(place.partition)) is None:
+                return None
+            known, was_empty = log.damage, place.base_offset >= log.log_end_offset
+            check = yield from scrub_in_steps(log, place.base_offset, read_sparing_cache)
+            if check is not None or was_empty or not self._exists(place):
+                break
+        else:
+            raise LogError(f"it has changed during {_ATTEMPTS} checks")
+        with self._lock:
+            self._unchecked.pop(place, None)
+        if check is not None and (check.faults or log.damage != known):
+            places = [(place, *each) for each in check.unreadable.items()]
+            if places and self._spread.is_too_wide(log.parent_dir, places, started):
+                log.local.io_error("checking its logs", OSError(errno.EIO, "read errors keep spreading"))
         if check is not None and check.faults:
             self._on_mended(place.partition)
         elif queue is self._suspicions and log.damage == known:
@@ -243,7 +278,7 @@ class Scrubber:
             with suppress(OSError):
                 if lines := _read_checked(os.path.join(path, POSITION_FILE)):
                     completed_ms, topic, partition, base_offset = lines[:4]
-                    self.completed_ms = int(completed_ms)
+                    self.completed_ms, self.has_completed = int(completed_ms), _COMPLETE in lines[4:]
                     self._position = _Place(TopicPartition(topic, int(partition)), int(base_offset))
                     return
 
@@ -251,8 +286,10 @@ class Scrubber:
         """Not synced, and no failure counts: without the file, a pass starts over."""
         if self._has_news:
             self._has_news, self._store_due_ms = False, self._env.clock.monotonic_ms() + _STORE_MS
-            (topic, partition), base_offset = self._position
-            content = _checked_text(map(str, (self.completed_ms, topic, partition, base_offset)))
+            # The next run knows of no failed check, so it must not go on behind one.
+            (topic, partition), base_offset = _START if self.unchecked() else self._position
+            lines = [self.completed_ms, topic, partition, base_offset, *[_COMPLETE] * self.has_completed]
+            content = _checked_text(map(str, lines))
             for path in self._live_dirs():
                 with suppress(OSError):
                     replace_file(os.path.join(path, POSITION_FILE), content, sync=False)
@@ -260,7 +297,7 @@ class Scrubber:
 
 def read_sparing_cache(fd: int, size: int, position: int) -> bytes:
     """`os.pread` that leaves the page cache as it was: what it had to read from the disk is dropped again."""
-    if not hasattr(os, "posix_fadvise"):  # macOS
+    if not all(hasattr(os, name) for name in ("posix_fadvise", "preadv", "RWF_NOWAIT")):  # macOS; conda-forge's Python
         return watched(os.pread, fd, size, position)
     # No readahead, which would pass for somebody else's pages.
     watched(os.posix_fadvise, fd, 0, 0, os.POSIX_FADV_RANDOM)

@@ -17,7 +17,9 @@ from odradek.log.errors import (
     CorruptRecordError,
     InconsistentMetadataError,
     OffsetsOutOfOrderError,
+    StorageError,
 )
+from odradek.log.files._read_errors import UnreadableError
 from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
 from odradek.log.files._seals import is_seal, unseal
 from odradek.log.files.checkpoint import (
@@ -112,7 +114,10 @@ def open_log(
     segments = LogSegments()
     loader = _Loader(directory, tp, config, env, options, segments, epochs, producers, producer_config)
     loader.deleting = kind is DirectoryKind.DELETE
-    log_start, recovery_point, end = loader.load()
+    try:
+        log_start, recovery_point, end = loader.load()
+    except UnreadableError as error:  # where no check can lead past it, as in a swap file
+        raise StorageError(str(error), parent) from error
     local = LocalLog(directory, tp, config, segments, recovery_point, end, env)
     stored_id = shared(_stored_topic_id(directory, parent))
     log = PartitionLog(local, log_start, epochs, checkpoint, producers, stored_id)
@@ -382,6 +387,10 @@ class _Loader:
                 logger.warning("%s: emptying segment %d: %s", self.tp, segment.base_offset, error)
                 self.cuts.cut_tail(segment, None)
                 break
+            except UnreadableError as error:
+                logger.warning("%s: %s", self.tp, error)
+                self.is_shortened |= self.checks.check_unreadable(segment, self.options.recovery_point)
+                continue
             if self.gap_offset is None and number + 1 < len(pending):
                 self._look_for_gap(segment, pending[number + 1])
         if self.options.on_progress is not None:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import suppress
 from itertools import pairwise
 
-from odradek.log._disk import watched
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files._read_errors import read_at
 from odradek.log.files.segments import LogSegments
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET
@@ -22,7 +21,7 @@ def stored_epoch(segments: LogSegments, offset: int) -> EpochEntry | None:
     with suppress(CorruptRecordError):
         if segment is not None and (batch := segment.translate_offset(offset)) is not None:
             file = segment.records.open()
-            header = watched(os.pread, file.fd, MAGIC_OFFSET + 1, batch.position)
+            header = read_at(file.fd, MAGIC_OFFSET + 1, batch.position)
             epoch = int.from_bytes(header[LOG_OVERHEAD:MAGIC_OFFSET], signed=True)
             if header[MAGIC_OFFSET] >= 2 and epoch >= 0:
                 return EpochEntry(epoch, batch.last_offset)

@@ -71,6 +71,13 @@ def checked_size(
     return min(position, until) - first
 
 
+def check_repeated(segment: LogSegment, records: LogFileRange) -> None:
+    """Also shortens a large range to what it has checked: the reader may have failed anywhere in it."""
+    first = segment.records.batch_at(records.position)
+    records.size = min(records.size, max(_REPEATED_BYTES, first.size if first else 0))
+    check_checksums(records, records.size)
+
+
 def check_checksums(records: LogFileRange, size: int = _REPEATED_BYTES) -> None:
     """Of the whole batches in the first `size` bytes. Raises `CorruptRecordError` and `OSError`."""
     try:

@@ -11,13 +11,14 @@ from pathlib import Path
 
 from odradek.log._disk import watched
 from odradek.log.errors import LogError
-from odradek.log.files._batch_scan import BatchScan, Broken, EpochAt, Intact
+from odradek.log.files._batch_scan import UNREADABLE, BatchScan, Broken, EpochAt, Intact
 from odradek.log.files._damage_file import Damage
+from odradek.log.files._read_errors import read_file
 from odradek.log.files._seals import UNKNOWN, Seal
 from odradek.log.files.file_range import OpenFile
 from odradek.log.files.file_records import MAX_FILE_SIZE
 from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, offset_file
-from odradek.log.files.spare_descriptors import open_with_spare, with_spare
+from odradek.log.files.spare_descriptors import open_with_spare
 from odradek.log.partition._index_checks import MISSING, AbortCheck, OffsetIndexCheck, TimeIndexCheck
 from odradek.log.partition.leader_epoch import EpochEntry
 
@@ -60,6 +61,8 @@ class SegmentCheck:
         """The positions of the damage."""
         self.faults: dict[str, str] = {}
         """What is wrong with an index, or with a `.log` file that had no records, by its suffix."""
+        self.unreadable: dict[str, frozenset[int]] = {}
+        """The files with read errors, by their suffixes. For the `.log` file, the numbers of the pages."""
         self.rebuilt: dict[str, bytes] = {}
         """The content that an index should get: one with a fault, or one that must lead a reader past damage."""
         self.epochs: list[EpochEntry] = []
@@ -109,6 +112,8 @@ class SegmentCheck:
                     aborts.add(found)
                 self._note_intact(found)
             yield found
+        if scan.unreadable:
+            self.unreadable[LOG_SUFFIX] = frozenset(scan.unreadable)
         self._compare(size, scan.headers)
         if file.fd < 0 and not self.damage:
             self.faults[LOG_SUFFIX] = MISSING
@@ -123,6 +128,7 @@ class SegmentCheck:
                 fault = "" if is_right else fault or "has changed since it was written"
             if suffix in expected.cut_indexes:
                 fault = fault or "is shorter than it was written"
+            fault = UNREADABLE if suffix in self.unreadable else fault
             if fault:
                 self.faults[suffix] = fault
             if fault or (self.damage and index is offsets):
@@ -136,9 +142,12 @@ class SegmentCheck:
     def _content(self, suffix: str) -> bytes | None:
         read = _used_part if self.expected.is_growing and suffix != TXN_INDEX_SUFFIX else Path.read_bytes
         try:
-            return with_spare(lambda: watched(read, Path(offset_file(self._directory, self.base_offset, suffix))))
+            content = read_file(offset_file(self._directory, self.base_offset, suffix), read)
         except (FileNotFoundError, IsADirectoryError):
             return None
+        if content is None:
+            self.unreadable[suffix] = frozenset()
+        return content
 
     def _open(self) -> tuple[OpenFile, int]:
         """A descriptor of its own shows what the name leads to now."""

@@ -30,7 +30,7 @@ from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.partition._read_checks import RecentReads, check_checksums, checked_size
+from odradek.log.partition._read_checks import RecentReads, check_repeated, checked_size
 from odradek.log.partition.fetch_data import EMPTY_RANGE, FetchDataInfo
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
@@ -321,7 +321,7 @@ class LocalLog:
         if not records.size:
             raise CorruptRecordError(f"{self.topic_partition} is damaged at offset {stop}")
         if reads.is_repeated(offset, now):
-            check_checksums(records)
+            check_repeated(segment, records)
             reads.passed(offset, now)
 
     def _suspect(self, segment: LogSegment, error: LogError) -> CorruptRecordError:

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import logging
-import os
 from collections.abc import Iterator
 from contextlib import suppress
 from struct import Struct
 from typing import TYPE_CHECKING
 
-from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, InvalidRecordError
 from odradek.log.files._batch_scan import intact_in
+from odradek.log.files._read_errors import UnreadableError, read_at
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
@@ -74,6 +73,8 @@ def _scan_segment(
     scan = _Scan(segment, producers, epochs, is_in_tail)
     try:
         scan.run()
+    except UnreadableError:
+        raise  # it may be read again, so it is no reason for a cut
     except (CorruptRecordError, InvalidRecordError) as error:
         logger.warning("%s: invalid data at position %d, truncating the log there: %s", segment.path, scan.valid, error)
     if scan.new_epochs and epochs is not None:
@@ -113,7 +114,7 @@ class _Scan:
         need = 0
         while size - self.valid > MIN_SIZE_FOR_MAGIC:
             wanted = min(max(_READ_BYTES, need), size - self.valid)
-            chunk = memoryview(watched(os.pread, fd, wanted, self.valid))
+            chunk = memoryview(read_at(fd, wanted, self.valid))
             used, need = self._chunk(chunk)
             if not used and (need == 0 or need > size - self.valid or len(chunk) < wanted):
                 break  # What is left is no whole batch.

@@ -9,11 +9,10 @@ neither follows nor is known: a start reads nothing for it.
 from __future__ import annotations
 
 import logging
-import os
 from typing import TYPE_CHECKING
 
-from odradek.log._disk import watched
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files._read_errors import read_at
 from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN, BatchMetadata, ProducerStateEntry
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch, increment_sequence
 
@@ -90,7 +89,7 @@ def _headers(segment: LogSegment, start: int, end: int, most: int) -> list[Recor
             break
         if len(found) == most:
             return None
-        header = watched(os.pread, file.fd, HEADER_SIZE, place.position)
+        header = read_at(file.fd, HEADER_SIZE, place.position)
         if place.size >= HEADER_SIZE and (batch := RecordBatch(header)).magic >= 2:
             found.append(batch)
     return found

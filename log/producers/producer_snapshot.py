@@ -9,13 +9,13 @@ from __future__ import annotations
 import os
 import struct
 from collections.abc import Iterable
-from pathlib import Path
 
-from odradek.log._disk import full_sync, watched, watched_close
+from odradek.log._disk import full_sync, watched_close
 from odradek.log.errors import CorruptSnapshotError
+from odradek.log.files._read_errors import read_file
 from odradek.log.files.handles import file_names, write_fully
 from odradek.log.files.names import offset_in
-from odradek.log.files.spare_descriptors import open_with_spare, with_spare
+from odradek.log.files.spare_descriptors import open_with_spare
 from odradek.log.producers.producer_entry import BatchMetadata, ProducerStateEntry
 from odradek.log.records.checksum import crc32c
 
@@ -100,7 +100,7 @@ def write_snapshot(path: str | os.PathLike[str], entries: Iterable[ProducerState
 
 def read_snapshot(path: str | os.PathLike[str]) -> list[ProducerStateEntry]:
     """The entries of a file. Raises CorruptSnapshotError and OSError."""
-    return decode_snapshot(with_spare(lambda: watched(Path.read_bytes, Path(path))))
+    return decode_snapshot(read_file(path) or b"")
 
 
 def list_snapshots(directory: str | os.PathLike[str]) -> list[int]:

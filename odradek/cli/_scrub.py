@@ -9,7 +9,7 @@ from odradek.cli.log_dirs import TIMEOUT_MS, _brokers
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import note, rows, warn
 from odradek.cli.presence import no_topics
-from odradek.client._damage import damaged
+from odradek.client._damage import damaged, unchecked
 from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
@@ -32,8 +32,8 @@ _LOOK_MS = 250
 def command(bootstrap_server: str, broker_list: str | None, topics: tuple[str, ...], wait_ms: int) -> None:
     """Have running brokers check their replicas for damage now, at odradek.log.scrub.bytes.per.second.
 
-    With --wait-ms, it lists the damage that has not been repaired yet, and exits with 1 if there is any, if the
-    scrub has not finished, or if a log directory has failed or hangs. Requires Describe and Alter on the cluster.
+    With --wait-ms, it lists the damage that has not been repaired yet, and exits with 1 if there is any, or if a
+    replica has not been checked completely. Requires Describe and Alter on the cluster.
     """
     with cluster(bootstrap_server) as client:
         metadata = client.metadata(list(topics) or None)
@@ -44,19 +44,24 @@ def command(bootstrap_server: str, broker_list: str | None, topics: tuple[str, .
         ]
         start = DescribeLogDirsRequest(topics=named or None, include_damage=True, start_scrub=True)
         answers = {broker: _ask(client, broker, start) for broker in _brokers(client, broker_list)}
-        for broker, answer in list(answers.items()):
-            if answer.scrub_age_ms < 0:
-                note(f"Broker {broker} is Apache Kafka or an earlier release, which has no scrub.")
-                del answers[broker]
+        skipped = [
+            f"broker {broker} is Apache Kafka or an earlier release, which has no scrub"
+            for broker, answer in answers.items()
+            if answer.scrub_age_ms < 0
+        ]
+        answers = {broker: answer for broker, answer in answers.items() if answer.scrub_age_ms >= 0}
         if not answers:
-            raise CommandError("no broker has started a scrub")
+            raise CommandError("; ".join(["no broker has started a scrub", *skipped]))
         if broker_list is None:
             hosts = {n for topic in metadata.topics.values() for p in topic.partitions.values() for n in p.replicas}
-            for broker in sorted(hosts - metadata.brokers.keys()):
-                warn(f"broker {broker} is not running, so its replicas are not checked")
+            skipped += [f"broker {broker} is not running" for broker in sorted(hosts - metadata.brokers.keys())]
         if not wait_ms:
+            for reason in skipped:
+                warn(f"{reason}, so its replicas are not checked")
             note(f"Started a scrub on {counted(len(answers), 'broker')}; `odradek cluster health` shows what it finds.")
             return
+
+        first = dict(answers)
 
         def has_finished() -> bool:
             for broker in [broker for broker, answer in answers.items() if answer.scrub_pending]:
@@ -73,6 +78,9 @@ def command(bootstrap_server: str, broker_list: str | None, topics: tuple[str, .
         raise CommandError(f"the result is not certain for log directories that have failed or hang: {', '.join(down)}")
     if pending := sum(answer.scrub_pending for answer in answers.values()):
         raise CommandError(f"the scrub goes on, with {counted(pending, 'segment')} left")
+    skipped += [f"broker {n} has restarted" for n in first if first[n].scrub_started_ms != answers[n].scrub_started_ms]
+    if skipped := skipped + unchecked(answers, topics):
+        raise CommandError(f"the scrub is incomplete: {'; '.join(skipped)}")
     if found:
         raise CommandError(f"{counted(len(found), 'damaged range')} not repaired yet")
     note("The scrub has finished, and no damage is left.")

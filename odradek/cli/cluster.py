@@ -247,6 +247,7 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
         "not_preferred": list(map(str, picture.not_preferred)),
         "damage": [each.facts() for each in picture._damage],
         "scrub_age_ms": {str(broker): age for broker, age in picture._scrub_ages_ms.items()},
+        "never_scrubbed": picture._unscrubbed,
         "reassigning": list(map(str, picture.reassigning)),
         "leaders": {str(broker): count for broker, count in picture.leaders.items()},
         "largest_lag": None
@@ -265,6 +266,15 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
     }
 
 
+def _damage_text(picture: Picture) -> str:
+    if not (ages := picture._scrub_ages_ms):
+        return "-"
+    found = counted(len(picture._damage), "range")
+    if never := picture._unscrubbed:
+        return f"{found} so far; no complete scrub on broker{'s' * (len(never) > 1)} {', '.join(map(str, never))}"
+    return f"{found}; oldest scrub {max(ages.values()) / 3_600_000:.1f} h ago"
+
+
 def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> None:
     metadata = picture.metadata
     leaders, lag = picture.leaders, picture.largest_lag
@@ -278,8 +288,7 @@ def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> No
         ("Offline", str(len(picture.offline))),
         ("Under-replicated", str(len(picture.under_replicated))),
         ("Under min ISR", str(len(picture.under_min_isr))),
-        ("Damage", "-" if not picture._scrub_ages_ms else f"{counted(len(picture._damage), 'range')}; "
-            f"oldest scrub {max(picture._scrub_ages_ms.values()) / 3_600_000:.1f} h ago"),
+        ("Damage", _damage_text(picture)),
         ("Reassigning", str(len(picture.reassigning))),
         ("Leaders", f"{min(leaders.values(), default=0)} to {max(leaders.values(), default=0)} per broker, "
                     f"{len(picture.not_preferred)} not preferred"),

@@ -15,7 +15,7 @@ from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.cli.log_dirs import directories_of
 from odradek.cli.reassignments import ongoing
 from odradek.client._configs import describe_configs
-from odradek.client._damage import Damaged, damage_lines, damaged
+from odradek.client._damage import Damaged, damage_lines, damaged, unchecked
 from odradek.client._offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client._waits import summary, waits
 from odradek.client.errors import CommandError
@@ -99,6 +99,9 @@ class Picture:
     _damage: list[Damaged] = field(default_factory=list)
     _scrub_ages_ms: dict[int, int] = field(default_factory=dict)
     """By broker: how long ago its last pass ended. Apache Kafka and earlier releases have no scrub."""
+    _unscrubbed: list[int] = field(default_factory=list)
+    """The brokers that have not checked all their logs yet."""
+    _unchecked: list[str] = field(default_factory=list)
 
     @property
     def partitions(self) -> dict[TopicPartition, PartitionMetadata]:
@@ -202,6 +205,8 @@ def look(client: ClusterClient) -> Picture:
             picture.silent = sorted({*picture.silent, broker})
     picture._damage = damaged(metadata, answers)
     picture._scrub_ages_ms = {broker: each.scrub_age_ms for broker, each in answers.items() if each.scrub_age_ms >= 0}
+    picture._unscrubbed = [n for n in sorted(metadata.brokers) if not (n in answers and answers[n].scrub_has_completed)]
+    picture._unchecked = unchecked(answers)
     for tp, by_broker in ends.items():
         led_to = by_broker.pop(partitions[tp].leader, None)
         if led_to is not None:
@@ -227,6 +232,8 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         tell(Severity.CRITICAL, line)
     for is_served, line in damage_lines(picture._damage):
         tell(Severity.CRITICAL if is_served else Severity.WARNING, line)
+    for line in picture._unchecked:
+        tell(Severity.WARNING, f"{line}; `odradek log scrub` tries again")
     if picture.silent:
         tell(Severity.CRITICAL, "brokers that do not respond", picture.silent)
     offline = set(picture.offline)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from odradek.log.topic_partition import TopicPartition
@@ -38,6 +38,16 @@ def damaged(metadata: ClusterMetadata, answers: Mapping[int, DescribeLogDirsResp
             tp, leads = TopicPartition(each.topic, each.partition), state is not None and state.leader == broker
             found.append(Damaged(tp, each.first_offset, each.last_offset, broker, each.reason, leads))
     return sorted(found, key=lambda each: (not each.is_served, each))
+
+
+def unchecked(answers: Mapping[int, DescribeLogDirsResponse], topics: Collection[str] = ()) -> list[str]:
+    """A line for each broker whose scrub has failed to check segments, of these topics or of any."""
+    lines = []
+    for broker, answer in answers.items():
+        if found := [each for each in answer.scrub_unchecked if not topics or each.topic in topics]:
+            first = f"segment {found[0].base_offset} of {found[0].topic}-{found[0].partition} ({found[0].reason})"
+            lines.append(f"broker {broker} could not check {counted(len(found), 'segment')}, first {first}")
+    return lines
 
 
 def damage_lines(found: list[Damaged]) -> list[tuple[bool, str]]:

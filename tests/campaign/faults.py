@@ -454,7 +454,7 @@ class Faults:
             self._schedule.begin("damaged file", {("broker", broker.broker_id)}, self._bring_back(broker))
             self.heal()
         scrub = "log", "scrub", "--topic", topic, "--wait-ms", "60000", "--bootstrap-server", broker.address
-        eventually(lambda: run(*scrub).code == 0, f"the repair of {path}")
+        eventually(lambda: run(*scrub, "--broker-list", str(broker.broker_id)).code == 0, f"the repair of {path}")
         self._recover()
 
     def _hang(self) -> bool:

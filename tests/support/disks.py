@@ -44,6 +44,29 @@ def fill(path: Path, leave: int = 0) -> Path:
     return ballast
 
 
+def _preload(name: str, path: Path, environment: dict[str, str]) -> None:
+    """Build a library beside `path`, which it finds in the variable of its own name."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    library, source = path.with_suffix(".so"), Path(__file__).with_name("native") / f"{name}.c"
+    subprocess.run([require("cc", "gcc"), "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True, timeout=120)
+    environment |= {"LD_PRELOAD": f"{environment.get('LD_PRELOAD', '')} {library}".strip(), name.upper(): str(path)}
+
+
+class BadSectors:
+    """For a broker's next start. `path` is a new file, which lists them."""
+
+    def __init__(self, path: Path, environment: dict[str, str]) -> None:
+        self._path = path
+        _preload("bad_sectors", path, environment)
+
+    def add(self, file: Path, position: int, size: int = 512) -> None:
+        """A link keeps the file's inode from going to a new file."""
+        inode = file.stat().st_ino
+        os.link(file, self._path.with_suffix(f".{inode}"))
+        with self._path.open("a") as listed:
+            listed.write(f"{inode} {position} {position + size - 1}\n")
+
+
 class FailingDisk:
     """A log directory of a broker that has not started yet."""
 
@@ -51,13 +74,7 @@ class FailingDisk:
 
     def __init__(self, path: Path, environment: dict[str, str]) -> None:
         self._path = path
-        path.parent.mkdir(parents=True, exist_ok=True)
-        library, source = path.with_suffix(".so"), Path(__file__).with_name("native") / "failing_disk.c"
-        subprocess.run(
-            [require("cc", "gcc"), "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True, timeout=120
-        )
-        preloaded = f"{environment.get('LD_PRELOAD', '')} {library}".strip()
-        environment |= {"LD_PRELOAD": preloaded, "FAILING_DISK": str(path)}
+        _preload("failing_disk", path, environment)
 
     def hang(self, calls: str = "write sync", *, once: bool = False) -> None:
         """Calls of these kinds wait (see the library), or only the first of them."""

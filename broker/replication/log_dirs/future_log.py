@@ -15,6 +15,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.log.errors import CorruptRecordError, OffsetMovedError, OffsetOutOfRangeError
 from odradek.log.management.manager import LogManager
+from odradek.log.partition._damage import suspect
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
@@ -172,6 +173,9 @@ def _read(log: PartitionLog, offset: int, max_bytes: int) -> bytes:
         return b""  # local retention came first; the next `_align` skips those offsets
     try:
         return found.records.read()
+    except CorruptRecordError:
+        suspect(log, found.fetch_offset_metadata.segment_base_offset)
+        raise
     finally:
         found.records.release()
 

@@ -53,6 +53,13 @@ class DamagedRange(Struct):
     reason: str = string()
 
 
+class UncheckedSegment(Struct):
+    topic: str = string()
+    partition: int = int32()
+    base_offset: int = int64()
+    reason: str = string()
+
+
 class DescribeLogDirsResponse(Response, key=35, versions=(0, 5), flexible=2):
     throttle_time_ms: int = int32()
     error_code: int = int16("3+", ignorable=True)
@@ -62,3 +69,6 @@ class DescribeLogDirsResponse(Response, key=35, versions=(0, 5), flexible=2):
     damage: list[DamagedRange] = array(DamagedRange, "2+", ignorable=True, tag=10020)
     scrub_age_ms: int = int64("2+", default=-1, ignorable=True, tag=10021)
     scrub_pending: int = int32("2+", ignorable=True, tag=10022)
+    scrub_unchecked: list[UncheckedSegment] = array(UncheckedSegment, "2+", ignorable=True, tag=10030)
+    scrub_started_ms: int = int64("2+", default=-1, ignorable=True, tag=10031)
+    scrub_has_completed: bool = boolean("2+", ignorable=True, tag=10032)

@@ -30,7 +30,7 @@ _TAGS_OF_KAFKA_4 = {
 # Kafka 3.9 passes these through as unknown tags, so it is no reference for their values.
 _UNKNOWN_TAGS = _TAGS_OF_KAFKA_4 | {"include_tiers", "remote_store", "remote_size", "upload_lag"}
 _UNKNOWN_TAGS |= {"remote_problem", "upload_lag_ms", "include_damage", "start_scrub", "damage"}
-_UNKNOWN_TAGS |= {"scrub_age_ms", "scrub_pending"}
+_UNKNOWN_TAGS |= {"scrub_age_ms", "scrub_pending", "scrub_unchecked", "scrub_started_ms", "scrub_has_completed"}
 _LAYOUTS_OF_KAFKA_4 = ("ConsumerGroupRegularExpression", "ConsumerGroupMetadataValue", "Share")
 PAYLOADS = [
     cls

@@ -30,7 +30,16 @@ _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _MILLISECOND = datetime.timedelta(milliseconds=1)
 OWN_FIELDS = {
     "DescribeLogDirsRequest": ("include_tiers", "include_damage", "start_scrub"),
-    "DescribeLogDirsResponse": ("remote_store", "remote_problem", "damage", "scrub_age_ms", "scrub_pending"),
+    "DescribeLogDirsResponse": (
+        "remote_store",
+        "remote_problem",
+        "damage",
+        "scrub_age_ms",
+        "scrub_pending",
+        "scrub_unchecked",
+        "scrub_started_ms",
+        "scrub_has_completed",
+    ),
     "DescribeLogDirsPartition": ("remote_size", "upload_lag", "upload_lag_ms"),
 }
 """Tagged fields that Kafka lacks. At their defaults they add no byte."""
