@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from odradek.log.records.record import Record
@@ -15,7 +15,7 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
 )
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.operators.model import ACKS_HEADER, Topic, records_of
+from tests.simulation.operators.model import ACKS_HEADER, Batch, Topic, records_of
 from tests.simulation.operators.replicas import Replicas
 from tests.simulation.real.client import Client
 from tests.simulation.real.history import History
@@ -58,8 +58,11 @@ class _Transactional:
     producer_id: int
     epoch: int = 0
     sequence: int = 0
+    batches: list[Batch] = field(default_factory=list)
     is_open: bool = False
     has_failed: bool = False
+    commits: bool | None = None
+    """The decision, until its marker is acknowledged."""
 
 
 class Writer(SteppingClient):
@@ -90,24 +93,30 @@ class Writer(SteppingClient):
         producer = self.rng.choice(self._producers)
         if self.rng.random() >= self._transactional_share:
             self._produce(self.rng.choice(self._acks))
-        elif producer.is_open and (producer.has_failed or self.rng.random() < 0.6):
+        elif producer.is_open and (producer.has_failed or producer.commits is not None or self.rng.random() < 0.6):
             self._end(producer)
         else:
             producer.is_open = producer.has_failed = True
             producer.has_failed = not self._produce(-1, producer)
 
     def _end(self, producer: _Transactional) -> bool:
-        """After a failure it aborts with a new epoch, as a coordinator does."""
-        commits = not producer.has_failed and self.rng.random() < 0.5
-        if producer.has_failed:
-            producer.epoch, producer.sequence = producer.epoch + 1, 0
+        """As a coordinator does: a decision is final, and after a failure it aborts with a new epoch."""
+        if producer.commits is None:
+            producer.commits = not producer.has_failed and self.rng.random() < 0.5
+            if producer.has_failed:
+                producer.epoch, producer.sequence = producer.epoch + 1, 0
+            for batch in producer.batches if producer.commits else ():
+                batch.is_visible = True
         topics = [WritableTxnMarkerTopic(name=self.topic.tp.topic, partition_indexes=[0])]
         marker = WritableTxnMarker(
-            producer_id=producer.producer_id, producer_epoch=producer.epoch, transaction_result=commits, topics=topics
+            producer_id=producer.producer_id,
+            producer_epoch=producer.epoch,
+            transaction_result=producer.commits,
+            topics=topics,
         )
-        producer.has_failed = True
         answer = self.ask(self.leader_of(self.topic), WriteTxnMarkersRequest(markers=[marker]), 1)
-        producer.is_open = producer.has_failed = bool(answer.markers[0].topics[0].partitions[0].error_code)
+        if not answer.markers[0].topics[0].partitions[0].error_code:
+            producer.is_open, producer.has_failed, producer.commits, producer.batches = False, False, None, []
         return not producer.is_open
 
     def _produce(self, acks: int, producer: _Transactional | None = None) -> bool:
@@ -129,9 +138,10 @@ class Writer(SteppingClient):
         [answer] = self.ask(leader, request, 9).responses[0].partition_responses
         if answer.error_code:
             return False
+        batch = self._acknowledged(answer.base_offset, records, acks)
         if producer is not None:
             producer.sequence += len(records)
-        self._check_acknowledged(answer.base_offset, records, acks)
+            producer.batches.append(batch)
         return True
 
     def _records(self, acks: int) -> list[Record]:
@@ -142,7 +152,7 @@ class Writer(SteppingClient):
             Record(at, timestamp, b"%d" % rng.randrange(self._keys), each, headers) for at, each in enumerate(values)
         ]
 
-    def _check_acknowledged(self, offset: int, records: list[Record], acks: int) -> None:
+    def _acknowledged(self, offset: int, records: list[Record], acks: int) -> Batch:
         self.replicas.look()
         self.acknowledged += 1
         found = (each for each in reversed(self.topic.appended.values()) if each.base == offset)
@@ -150,6 +160,7 @@ class Writer(SteppingClient):
         if batch is None or (acks == -1 and not self.topic.is_committed(batch)):
             raise InvariantBroken(Invariant.DURABILITY, f"{self.topic} acknowledges offset {offset} without having it")
         batch.is_acknowledged = True
+        return batch
 
 
 class Consumer(SteppingClient):

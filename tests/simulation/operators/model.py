@@ -13,7 +13,6 @@ from odradek.log.topic_partition import TopicPartition
 from tests.simulation.real.brokers import Cluster
 
 ACKS_HEADER = "acks"
-_COMMIT_KEY = b"\0\0\0\1"
 
 
 @dataclass(eq=False)
@@ -24,20 +23,17 @@ class Batch:
     epoch: int
     base: int
     end: int
-    producer_id: int
-    """Negative outside of transactions."""
     is_marker: bool
+    is_visible: bool
+    """To a `read_committed` consumer: it is in no transaction, or in one that its producer has decided to commit."""
     records: list[Record]
     is_below_min_isr: bool = False
     is_acknowledged: bool = False
-    outcome: Batch | None = None
-    """The committed marker that ends its transaction."""
 
     @classmethod
     def of(cls, leader: int, batch: RecordBatch) -> Batch:
-        producer_id = batch.producer_id if batch.is_transactional else -1
-        offsets = batch.base_offset, batch.next_offset
-        return cls(leader, batch.partition_leader_epoch, *offsets, producer_id, batch.is_control, records_of(batch))
+        place = batch.partition_leader_epoch, batch.base_offset, batch.next_offset
+        return cls(leader, *place, batch.is_control, not batch.is_transactional, records_of(batch))
 
     def __repr__(self) -> str:
         return f"offsets {self.base}-{self.end - 1} of epoch {self.epoch}"
@@ -45,12 +41,6 @@ class Batch:
     @property
     def waits_for_followers(self) -> bool:
         return self.is_marker or (ACKS_HEADER, b"-1") in self.records[0].headers
-
-    @property
-    def is_visible(self) -> bool:
-        """To a `read_committed` consumer."""
-        is_committed = self.outcome is not None and self.outcome.records[0].key == _COMMIT_KEY
-        return not self.is_marker and (self.producer_id < 0 or is_committed)
 
 
 def records_of(batch: RecordBatch) -> list[Record]:
@@ -73,7 +63,6 @@ class Topic:
     """The highest offset of any DeleteRecords request."""
     settings: dict[str, set[str]] = field(default_factory=dict)
     """Every value that a config was ever asked to have: a broker may apply it late."""
-    _open: dict[int, list[Batch]] = field(default_factory=dict)
 
     def __str__(self) -> str:
         return str(self.tp)
@@ -93,11 +82,6 @@ class Topic:
 
     def commit(self, batch: Batch) -> None:
         self.committed[batch.base], self.end = batch, batch.end
-        if batch.is_marker:
-            for each in self._open.pop(batch.producer_id, ()):
-                each.outcome = batch
-        elif batch.producer_id >= 0:
-            self._open.setdefault(batch.producer_id, []).append(batch)
 
     def is_committed(self, batch: Batch) -> bool:
         return self.committed.get(batch.base) is batch
