@@ -7,7 +7,7 @@ returns the new content and the first fault, if any. Entries that point into dam
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from itertools import takewhile
 from struct import Struct
 
@@ -20,6 +20,9 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
 
 MISSING = "is missing"
+
+Remains = Callable[[int, int], bool]
+"""Whether an earlier segment still has a batch of a producer's transaction, given its id and the first offset."""
 
 
 class _IndexCheck:
@@ -112,11 +115,16 @@ class TimeIndexCheck(_IndexCheck):
 
 
 class AbortCheck(_IndexCheck):
-    """An entry may begin before the first batch of its transaction that compaction and retention have left."""
+    """An entry may begin before the first batch of its transaction that compaction and retention have left. If they
+    have left none, it may be gone, although a producer snapshot still shows the transaction as open."""
 
-    def __init__(self, stored: bytes | None, offsets: range, is_growing: bool, opened: Mapping[int, int]) -> None:
+    def __init__(
+        self, stored: bytes | None, offsets: range, is_growing: bool, opened: Mapping[int, int], remains: Remains
+    ) -> None:
         super().__init__(ENTRY, stored or b"", offsets, is_growing)
         self.open = dict(opened)
+        self._remains = remains
+        self._last_batches: dict[int, int] = {}
         self._last_markers: dict[int, int] = {}
 
     @property
@@ -131,6 +139,7 @@ class AbortCheck(_IndexCheck):
         producer, offset = batch.producer_id, batch.last_offset
         if not batch.is_control:
             self.open.setdefault(producer, batch.base_offset)
+            self._last_batches[producer] = offset
             return
         marker = next(iter_records(batch), None)
         first, earlier = self.open.pop(producer, None), self._last_markers.get(producer, -1)
@@ -142,7 +151,7 @@ class AbortCheck(_IndexCheck):
             self._built += ENTRY.pack(VERSION, producer, first, offset, stable)
         stored = None if self._entry is None else AbortedTxn(*self._entry[1:])
         if self._entry is None or stored is None or stored.last_offset > offset:
-            if first is not None:
+            if first is not None and (self._last_batches.get(producer, -1) >= first or self._remains(producer, first)):
                 self._fail(f"lacks the entry for the ABORT marker at {offset}")
         elif stored.last_offset == offset:
             begins_right = earlier < stored.first_offset <= (offset if first is None else first)

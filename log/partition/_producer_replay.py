@@ -157,6 +157,15 @@ def open_transactions_at(directory: str, segments: LogSegments, offset: int) -> 
     return opened
 
 
+def has_transactional_batch(segments: LogSegments, producer_id: int, offsets: range) -> bool:
+    """Reads the segments with these offsets from their beginning. Raises `OSError`."""
+    return any(
+        batch.producer_id == producer_id and not batch.is_control
+        for segment in segments.between(offsets.start, offsets.stop)
+        for batch in _intact_batches(segment, offsets.start, offsets.stop)
+    )
+
+
 def _intact_batches(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
     """As `_stored_batches`, but it passes over damage, and needs no index."""
     for found in intact_in(segment.records, segment.base_offset):

@@ -19,7 +19,7 @@ from odradek.log.files.names import INDEX_SUFFIX, TIME_INDEX_SUFFIX
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.partition._damage import change_damage
-from odradek.log.partition._producer_replay import open_transactions_at
+from odradek.log.partition._producer_replay import has_transactional_batch, open_transactions_at
 from odradek.log.partition._segment_check import Expected, ReadAt, SegmentCheck
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
@@ -107,6 +107,9 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None, has_wr
             log.leader_epoch_cache.epoch_at,
             log.config.index_interval_bytes,
             [suffix for suffix, index in indexes if index._is_cut()],
+            lambda producer_id, first: (
+                bool(log.damage) or has_transactional_batch(log.local.segments, producer_id, range(first, base_offset))
+            ),
         )
         check = SegmentCheck(state.directory, expected, read_at)
         yield from check.steps()

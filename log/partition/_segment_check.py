@@ -19,7 +19,7 @@ from odradek.log.files.file_range import OpenFile
 from odradek.log.files.file_records import MAX_FILE_SIZE
 from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, offset_file
 from odradek.log.files.spare_descriptors import open_with_spare
-from odradek.log.partition._index_checks import MISSING, AbortCheck, OffsetIndexCheck, TimeIndexCheck
+from odradek.log.partition._index_checks import MISSING, AbortCheck, OffsetIndexCheck, Remains, TimeIndexCheck
 from odradek.log.partition.leader_epoch import EpochEntry
 
 ReadAt = Callable[[int, int, int], bytes]
@@ -46,6 +46,7 @@ class Expected:
     index_interval_bytes: int = 4096
     cut_indexes: Collection[str] = ()
     """The suffixes of those that are shorter than an open log wrote them. Their remaining entries may be true."""
+    remains: Remains = lambda producer_id, first_offset: True
 
 
 class SegmentCheck:
@@ -92,7 +93,13 @@ class SegmentCheck:
         stored = {suffix: self._content(suffix) for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX)}
         offsets = OffsetIndexCheck(stored[INDEX_SUFFIX], expected.offsets, expected.is_growing)
         times = TimeIndexCheck(stored[TIME_INDEX_SUFFIX], expected.offsets, expected.is_growing)
-        aborts = AbortCheck(stored[TXN_INDEX_SUFFIX], expected.offsets, expected.is_growing, expected.open_transactions)
+        aborts = AbortCheck(
+            stored[TXN_INDEX_SUFFIX],
+            expected.offsets,
+            expected.is_growing,
+            expected.open_transactions,
+            lambda *txn: seal is not None or bool(self.damage) or expected.remains(*txn),  # a seal decides by itself
+        )
         file, size = self._open()
         scan = BatchScan(lambda n, at: self._read_at(file.fd, n, at), size, expected.offsets, expected.epoch_at)
         indexed, undecided = 0, []

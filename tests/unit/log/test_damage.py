@@ -66,6 +66,24 @@ def test_an_intact_log_has_no_findings(harness, log, is_compacted):
         assert [(check.damage, check.faults) for check in scrub(log)] == [([], {})] * log.number_of_segments
 
 
+@pytest.mark.parametrize("is_compacted", [False, True])
+def test_an_unsealed_segment_needs_an_abort_entry_only_while_records_of_the_transaction_remain(harness, is_compacted):
+    harness.config = replace(CONFIG, segment_bytes=100)  # so that the cleaner merges no segments
+    log = _open(harness)
+    log.producers.config.transaction_verification_enable = False
+    _put(log, (b"k", b"aborted"), producer_id=1, producer_epoch=0, base_sequence=0, transactional=True)
+    log.roll()
+    _marker(log, ControlType.ABORT, epoch=1)
+    log.roll()
+    if is_compacted:
+        _clean(log, harness)
+    harness.stop(log)
+    for file in (*harness.partition_dir.glob("*.seal.deleted"), *harness.partition_dir.glob("*.txnindex")):
+        file.unlink()
+    faults = scrub_segment(_open(harness), 1).faults
+    assert faults == ({} if is_compacted else {".txnindex": "lacks the entry for the ABORT marker at 1"})
+
+
 def test_any_flipped_bit_costs_exactly_its_batch(log):
     scrub(log)
     segment = log.segments[1]
