@@ -39,14 +39,12 @@ class Completeness:
     """Of one partition. Guarded by the partition's lock."""
 
     __slots__ = (
-        "copied_from", "dispute", "doubt", "gaps", "guidance", "has_eligible", "inherited_start",
+        "copied_from", "dispute", "doubt", "guidance", "has_eligible", "inherited_start",
         "is_listed", "led_from", "led_up_to", "store_wait", "unclean_epoch", "wanted_epoch", "was_out",
     )  # fmt: skip
 
     def __init__(self, doubt: Doubt = Doubt.NONE) -> None:
         self.doubt = doubt
-        self.gaps: tuple[range, ...] = ()
-        """Offsets that a log in doubt had no records for at the start, until the other replicas have been asked."""
         self.copied_from: int | None = None
         """The leader from which a compacted log is being copied whole, until the replica joins or leaves the ISR."""
         self.inherited_start = -1

@@ -12,6 +12,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.log.errors import StorageError
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition._inspection import stored_epoch
+from odradek.log.partition._missing import GAPS
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import (
@@ -63,7 +64,7 @@ def _report(partition: Partition, leader_epoch: int) -> Report:
         end = log.gap_offset
     report.doubt, report.recorded_start, report.led_up_to = own.doubt, log.recorded_start, own.led_up_to
     report.missing_front = start - log.recorded_start
-    report.missing_inside = sum(len(gap) for gap in own.gaps if gap.stop <= end)
+    report.missing_inside = sum(len(gap) for gap in log.missing.of(*GAPS) if gap.stop <= end)
     report.missing_inside += sum(each.last_offset + 1 - each.first_offset for each in damage_of(log))
     # A log start offset raises the end and the high watermark, also if it is false.
     report.end_offset = end if end > start else log.recorded_start

@@ -98,7 +98,7 @@ class Cleaner:
             if target.path.endswith(CLEANED_SUFFIX):
                 target.delete_files()
             raise
-        seal_segment(log, target)
+        seal_segment(log, target, is_cleaned=True)
 
     def _split(self, log: PartitionLog, end: int, error: SegmentOffsetOverflowError) -> None:
         """Make several segments of those whose own offsets do not fit one; then all begins anew, next time."""

@@ -34,6 +34,8 @@ class Seal(NamedTuple):
     """Retention goes by it."""
     headers: int = UNKNOWN
     """The CRC-32 of the batches' header fields that their own checksums do not cover. The first check adds it."""
+    compacted: int = UNKNOWN
+    """1 if a cleaner has written the segment, or the one that it was copied from; else 0. The first check adds it."""
 
     @classmethod
     def of_loss(cls, end_offset: int) -> Seal:

@@ -21,10 +21,10 @@ from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import iter_keys
 
-_RECORDS_PER_PASS = 500_000
+RECORDS_PER_PASS = 500_000
 """Bounds the memory, to about 100 MB."""
 
-_Batches = Iterable[RecordBatch | LegacyBatch]
+Batches = Iterable[RecordBatch | LegacyBatch]
 
 
 class _Record(NamedTuple):
@@ -34,25 +34,33 @@ class _Record(NamedTuple):
 
 
 def lacking_offsets(
-    own: _Batches, replacement: Callable[[], _Batches], aborted: Iterable[AbortedTxn], offsets: range
+    own: Batches,
+    replacement: Callable[[], Batches],
+    aborted: Iterable[AbortedTxn],
+    offsets: range,
+    *,
+    needs_keys: bool = True,
 ) -> Iterator[int]:
     """Of the records in `own` that `replacement` lacks for no reason. Only records at `offsets` count.
 
-    `replacement` gives the whole log as it would be afterwards. Raises what the batches raise.
+    `replacement` gives the whole log as it would be afterwards. Unless it `needs_keys`, the log may never have been
+    compacted, so a record without a key counts too. Raises what the batches raise.
     """
     aborts: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)
     for each in sorted(aborted, key=lambda each: each.first_offset):
         aborts[each.producer_id].append((each.first_offset, each.last_offset))
 
-    def records(batches: _Batches) -> Iterator[_Record]:
+    def records(batches: Batches) -> Iterator[_Record]:
         for batch in (each for each in batches if _is_visible(each, aborts)):
             with suppress(LogError):  # no consumer can read it either
                 for offset, key, has_value in iter_keys(batch, STORED_DECOMPRESSION_LIMIT):
                     if key is not None and offset in offsets:
                         yield _Record(offset, md5(key, usedforsecurity=False).digest(), has_value)
+                    elif offset in offsets and not needs_keys:
+                        yield _Record(offset, offset.to_bytes(8), has_value=True)
 
     missing = _difference(records(own), records(replacement()))
-    while newest := {each.key_digest: each for each in islice(missing, _RECORDS_PER_PASS)}:
+    while newest := {each.key_digest: each for each in islice(missing, RECORDS_PER_PASS)}:
         has_older_value: dict[bytes, bool] = {}
         for record in records(replacement()):
             if (lost := newest.get(record.key_digest)) is not None:

@@ -3,7 +3,8 @@
 Without one, a transaction would hold the last stable offset back for ever, or take the outcome of its producer's next.
 The transaction index tells which were aborted. If that is damaged too, they all count as aborted.
 
-Where the committed records end with lost offsets, an empty batch takes readers and followers to that end.
+Each run of lost offsets ends with an empty batch. It tells the gap from compaction, on every copy, and takes readers
+and followers to the end of a log that ends there.
 """
 
 from __future__ import annotations
@@ -31,11 +32,16 @@ Batch = RecordBatch | LegacyBatch
 
 
 def with_lost_markers(
-    log: PartitionLog, check: SegmentCheck, lost: Sequence[range], kept: Callable[[], Iterable[Batch]]
+    log: PartitionLog,
+    check: SegmentCheck,
+    lost: Sequence[range],
+    kept: Callable[[], Iterable[Batch]],
+    *,
+    is_compacted: bool,
 ) -> Iterator[Batch]:
     """The batches that the checked segment keeps, and the new markers between them. Raises `OSError`."""
     outcomes = _Outcomes(log, check, kept())
-    producers, ahead = producers_before(log, check.base_offset), list(lost)
+    producers, ahead = producers_before(log, check.base_offset, is_compacted=is_compacted), list(lost)
 
     def markers_below(offset: int) -> Iterator[RecordBatch]:
         while ahead and ahead[0].start < offset:
@@ -66,7 +72,7 @@ class _Outcomes:
                 self._markers.setdefault(batch.producer_id, []).append((batch.base_offset, found[0].control_type))
 
     def markers_in(self, lost: range, producers: Iterable[ProducerStateEntry]) -> list[RecordBatch]:
-        """And the empty batch. `producers` are as before the lost offsets. Only an abort's offset is known."""
+        """And the empty batches. `producers` are as before the lost offsets. Only an abort's offset is known."""
         local, placed, unplaced = self._log.local, {}, []
         for entry in producers:
             if (first := entry.current_txn_first_offset) is None:
@@ -80,10 +86,10 @@ class _Outcomes:
         kind = ControlType.COMMIT if self._knows_aborts else ControlType.ABORT
         free = (offset for offset in reversed(lost) if offset not in placed)
         placed |= {offset: (entry, kind) for entry, offset in zip(unplaced, free, strict=False)}
-        markers = [self._marker(offset, *placed[offset]) for offset in sorted(placed)]
-        if lost.stop >= self._log.high_watermark and lost[-1] not in placed:
-            markers.append(self._empty_batch(lost[-1]))
-        return markers
+        batches = {offset: self._marker(offset, *placed[offset]) for offset in placed}
+        run_ends = (end - 1 for end in (*placed, lost.stop) if end - 1 in lost and end - 1 not in placed)
+        batches |= {offset: self._empty_batch(offset) for offset in run_ends}
+        return [batches[offset] for offset in sorted(batches)]
 
     def _lacks_marker(self, entry: ProducerStateEntry, lost: range) -> bool:
         """For a transaction that is not known to be aborted. A later commit serves it as well as its own."""

@@ -147,7 +147,7 @@ class Splice:
                 cleaner.manager.abort_and_pause(tp)
                 stack.callback(cleaner.manager.resume, tp)
             stack.callback(self._discard_unused)
-            producers = log.reading(lambda: producers_before(log, self.offsets.start))
+            producers = log.reading(lambda: producers_before(log, self.offsets.start, is_compacted=is_mixed))
             self._write(verified(batches, self.offsets), producers)
             if on_lacking is not None:
                 self._keep_lacking(on_lacking)
@@ -207,6 +207,7 @@ class Splice:
             lambda: (found.batch for each in after for found in intact_in(each.records, each.base_offset)),
             (txn for each in (*self.old, *after) for txn in each.aborted_txns(0, MAX_INT64)[0]),
             range(log.log_start_offset, max(self.offsets.stop, log.last_stable_offset)),
+            needs_keys=log.config.compact,
         )
         counts = Counter(segments.floor(offset) for offset in lacking)
         self._check_unchanged()

@@ -26,7 +26,7 @@ from odradek.log.files.salvage import is_torn_write, salvage_segment, salvage_ta
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
-from odradek.log.partition._damage import drop_damage_from
+from odradek.log.partition._damage import drop_missing_from
 from odradek.log.partition._producer_replay import rebuild_producer_state
 from odradek.log.partition._scrubbing import scrub_segment
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
@@ -84,9 +84,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
         rebuild_producer_state(log.producers, local.segments, log.log_start_offset, offset, log.env.clock.wall_ms())
         _sync_end(log)
         log.leader_epoch_cache.truncate_from_end(offset)
-        drop_damage_from(log, offset)
-        if log.gap_offset is not None and offset <= log.gap_offset:
-            log.gap_offset = None
+        drop_missing_from(log, offset)
         if log.high_watermark >= local.log_end_offset:
             log.update_high_watermark(local.end)
         else:
@@ -201,8 +199,8 @@ def _start_over(
         fsync_directory(log.directory)
     local._start_at(offset)
     _sync_end(log)
-    drop_damage_from(log, 0)
-    log.gap_offset, log.log_start_offset = None, start
+    drop_missing_from(log, 0)
+    log.log_start_offset = start
     if remote is not None:
         local.recovery_point = offset
     else:

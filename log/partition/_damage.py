@@ -1,4 +1,4 @@
-"""The record of a log's damaged offsets.
+"""Changes of a log's missing ranges (`_missing.py`), and the record of those that are damage.
 
 | To | Use |
 |---|---|
@@ -27,8 +27,9 @@ from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files._damage_file import Damage as Damage
 from odradek.log.files._damage_file import write_damage
-from odradek.log.files._seals import Seal, read_seal, sync_seals, write_seal
+from odradek.log.files._seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
 from odradek.log.files.segment import LogSegment
+from odradek.log.partition._missing import Missing, MissingRanges
 from odradek.log.partition.base import LogBase
 
 logger = logging.getLogger("log.partition_log")
@@ -56,7 +57,7 @@ def readable_until(log: LogBase, offset: int, *, is_committed: bool) -> int:
     return stop
 
 
-def seal_segment(log: LogBase, segment: LogSegment, *, is_last: bool = False) -> None:
+def seal_segment(log: LogBase, segment: LogSegment, *, is_last: bool = False, is_cleaned: bool = False) -> None:
     """After a segment was closed and flushed. Raises `OSError`.
 
     With `is_last`, at a clean stop, the active one is sealed if it has aborts. The recovery point tells the rest.
@@ -69,7 +70,8 @@ def seal_segment(log: LogBase, segment: LogSegment, *, is_last: bool = False) ->
         following, aborts = segments.higher(base), segment.txn_index.checksum
         if (following is not None or (is_last and aborts)) and read_seal(log.directory, base) is None:
             end = log.log_end_offset if following is None else following.base_offset
-            write_seal(log.directory, base, Seal(segment.size, end, aborts, segment.max_timestamp.timestamp))
+            largest, compacted = segment.max_timestamp.timestamp, 1 if is_cleaned else UNKNOWN
+            write_seal(log.directory, base, Seal(segment.size, end, aborts, largest, compacted=compacted))
             if following is not None and log.config.compact:  # in its gaps, a changed offset is not out of order
                 log.env.on_unchecked(log.topic_partition, base)
 
@@ -80,9 +82,16 @@ def report_damage(log: LogBase, damage: Damage) -> None:
     change_damage(log, lambda known: [damage, *(d for d in known if d.last_offset < first or d.first_offset > last)])
 
 
-def drop_damage_from(log: LogBase, offset: int) -> None:
+def change_gaps(log: LogBase, change: Callable[[MissingRanges], Iterable[Missing]]) -> None:
+    """For every cause but damage."""
+    with log.files_lock:
+        log.missing = MissingRanges(change(log.missing))
+
+
+def drop_missing_from(log: LogBase, offset: int) -> None:
     """After a cut of the log at `offset`."""
-    if log.damage:
+    if log.missing:
+        change_gaps(log, lambda known: (each for each in known if each.damage or each.offsets.start < offset))
         change_damage(
             log,
             lambda known: [

@@ -126,14 +126,14 @@ def stored_producers(log: PartitionLog, offset: int) -> list[ProducerStateEntry]
     return None
 
 
-def producers_before(log: PartitionLog, base_offset: int) -> ProducerStateManager:
+def producers_before(log: PartitionLog, base_offset: int, *, is_compacted: bool) -> ProducerStateManager:
     """The state at a segment's base offset, for a replay that goes on from there. Raises `OSError`.
 
     A compacted log is replayed from its start: a snapshot can name a transaction whose marker has since been removed.
     """
     producers = ProducerStateManager(log.topic_partition, os.devnull, ManualClock())
     start = log.local.segments.first_base_offset or 0
-    if not log.config.compact:
+    if not is_compacted:
         start, entries = _newest_snapshot(log.directory, start, base_offset)
         for entry in entries:
             producers.load_entry(entry)

@@ -21,6 +21,7 @@ from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX,
 from odradek.log.files.spare_descriptors import open_with_spare
 from odradek.log.partition._index_checks import MISSING, AbortCheck, OffsetIndexCheck, Remains, TimeIndexCheck
 from odradek.log.partition.leader_epoch import EpochEntry
+from odradek.log.records._stored_checks import shows_compaction
 
 ReadAt = Callable[[int, int, int], bytes]
 """As `os.pread`."""
@@ -102,21 +103,24 @@ class SegmentCheck:
         )
         file, size = self._open()
         scan = BatchScan(lambda n, at: self._read_at(file.fd, n, at), size, expected.offsets, expected.epoch_at)
-        indexed, undecided = 0, []
+        indexed, undecided, following = 0, [], self.base_offset
+        is_compacted = seal is not None and seal.compacted == 1
         for found in scan:
             if isinstance(found, Broken):
                 self._note_damage(found.offsets, found.reason)
                 is_last = found.positions.stop == size  # an open log may think the file longer
                 self.broken.append(range(found.positions.start, MAX_FILE_SIZE) if is_last else found.positions)
                 undecided.append(aborts.first_open)
-                indexed = -expected.index_interval_bytes - 1
+                indexed, following = -expected.index_interval_bytes - 1, found.offsets.stop
             else:
                 is_due = found.position - indexed > expected.index_interval_bytes
                 indexed = found.position if is_due else indexed
                 offsets.add(found, is_due)
                 times.add(found, is_due)
                 with suppress(LogError):  # a marker that does not parse ends no transaction
+                    is_compacted = is_compacted or shows_compaction(found.batch, following)
                     aborts.add(found)
+                following = found.batch.last_offset + 1
                 self._note_intact(found)
             yield found
         if scan.unreadable:
@@ -144,7 +148,7 @@ class SegmentCheck:
             self.damage = [d._replace(undecided_from=at) for d, at in zip(self.damage, undecided, strict=True)]
         if TXN_INDEX_SUFFIX in self.rebuilt:
             aborts_sum = zlib.crc32(self.rebuilt[TXN_INDEX_SUFFIX])
-        self.seal = Seal(size, expected.offsets.stop, aborts_sum, times.largest, scan.headers)
+        self.seal = Seal(size, expected.offsets.stop, aborts_sum, times.largest, scan.headers, int(is_compacted))
 
     def _content(self, suffix: str) -> bytes | None:
         read = _used_part if self.expected.is_growing and suffix != TXN_INDEX_SUFFIX else Path.read_bytes

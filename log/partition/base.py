@@ -21,6 +21,7 @@ from odradek.log.files._damage_file import Damage
 from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, DirectoryKind, is_of_segment, offset_of, parse_dir_name
 from odradek.log.files.open_file_bound import NO_DESCRIPTOR
+from odradek.log.partition._missing import NOTHING_MISSING, Cause, Missing
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local_log import LocalLog
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
@@ -46,15 +47,13 @@ class LogBase:
         "_high_watermark",
         "_kind",
         "_stored_start",
-        "damage",
         "env",
-        "gap_offset",
-        "is_shortened",
         "leader_epoch_cache",
         "local",
         "lock",
         "log_start_offset",
         "metadata_dirty",
+        "missing",
         "name_is_durable",
         "offline",
         "producers",
@@ -79,10 +78,8 @@ class LogBase:
         """Where retention or DeleteRecords has moved the start. Records are deleted only below this offset, here and on
         followers. The log start offset is higher if it comes from the first segment or from Kafka's checkpoint."""
         self._stored_start = log_start_offset
-        self.is_shortened = False
-        """Whether loading found that records which had been flushed are gone."""
-        self.damage: tuple[Damage, ...] = ()
-        """See `_damage.py`. Lock-free: replaced as a whole, under `files_lock`."""
+        self.missing = NOTHING_MISSING
+        """Lock-free: replaced as a whole, under `files_lock`."""
         self.leader_epoch_cache = epochs
         self.producers = producers
         self.topic_id = topic_id
@@ -90,9 +87,6 @@ class LogBase:
         self.metadata_dirty = False
         self.name_is_durable = True
         """False for a directory that is not known to have been synced: its name is, before anything in it."""
-        self.gap_offset: int | None = None
-        """Where recovery found offsets missing between segments that were not flushed: a loss of power may have kept a
-        segment without the end of the one before. Only a replica that can fetch them again truncates there."""
         self._high_watermark = LogOffsetMetadata(self.local_log_start_offset)
         self._first_unstable: LogOffsetMetadata | None = None
         self._kind = parse_dir_name(local.name)[1]
@@ -197,6 +191,38 @@ class LogBase:
     @property
     def is_deleting(self) -> bool:
         return self._kind is DirectoryKind.DELETE
+
+    @property
+    def damage(self) -> tuple[Damage, ...]:
+        """A view of `missing`; see `_damage.py`."""
+        return tuple(each.damage for each in self.missing if each.damage is not None)
+
+    @damage.setter
+    def damage(self, found: tuple[Damage, ...]) -> None:
+        self._set_missing(Cause.DAMAGE, [(range(each.first_offset, each.last_offset + 1), each) for each in found])
+
+    @property
+    def gap_offset(self) -> int | None:
+        """A view of `missing`: where recovery found offsets missing between segments that were not flushed."""
+        return next((each.start for each in self.missing.of(Cause.UNFLUSHED)), None) if self.missing else None
+
+    @gap_offset.setter
+    def gap_offset(self, offset: int | None) -> None:
+        self._set_missing(Cause.UNFLUSHED, [] if offset is None else [(range(offset, offset + 1), None)])
+
+    @property
+    def is_shortened(self) -> bool:
+        """A view of `missing`: whether loading found that records which had been flushed are gone."""
+        return bool(self.missing.of(Cause.TAIL))
+
+    @is_shortened.setter
+    def is_shortened(self, value: bool) -> None:
+        self._set_missing(Cause.TAIL, [(range(self.log_end_offset, self.log_end_offset + 1), None)] if value else [])
+
+    def _set_missing(self, cause: Cause, found: list[tuple[range, Damage | None]]) -> None:
+        if found or self.missing.of(cause):
+            with self.files_lock:
+                self.missing = self.missing.replacing([cause], (Missing(cause, *each) for each in found))
 
     @property
     def has_failed(self) -> bool:

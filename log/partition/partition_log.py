@@ -178,7 +178,7 @@ class PartitionLog(LogOffsets, LogDurability):
                 f"{self.topic_partition}: offset {start_offset} is below the log start offset {self.log_start_offset}"
             )
         committed = isolation == _TXN_COMMITTED
-        stop = readable_until(self, start_offset, is_committed=committed) if self.damage else MAX_INT64
+        stop = readable_until(self, start_offset, is_committed=committed) if self.missing else MAX_INT64
         try:
             return self.reading(
                 lambda: self.local.read(

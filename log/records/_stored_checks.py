@@ -40,12 +40,23 @@ def is_complete(data: Buffer, start: int) -> bool:
     Raises `CorruptRecordError`.
     """
     for batch in iter_entries(data):
-        count = (
-            batch.record_count
-            if isinstance(batch, RecordBatch)
-            else sum(1 for _ in batch.iter_records(STORED_DECOMPRESSION_LIMIT))
-        )
-        if batch.last_offset + 1 - start > count:
+        if _lacks_records(batch, start):
             return False
         start = batch.last_offset + 1
     return True
+
+
+def shows_compaction(batch: _Batch, start: int) -> bool:
+    """Whether a cleaner has changed the batch, or removed records between `start` and it. Raises `LogError`."""
+    if isinstance(batch, RecordBatch):
+        if not (batch.record_count or batch.has_producer_id):
+            return False  # it ends offsets that an operator has given up
+        if batch.delete_horizon_ms is not None or batch.record_count <= batch.last_offset_delta:
+            return True
+    return _lacks_records(batch, start)
+
+
+def _lacks_records(batch: _Batch, start: int) -> bool:
+    if isinstance(batch, RecordBatch):
+        return batch.last_offset + 1 - start > batch.record_count
+    return batch.last_offset + 1 - start > sum(1 for _ in batch.iter_records(STORED_DECOMPRESSION_LIMIT))

@@ -2,9 +2,9 @@
 
 | The log | What is fetched |
 |---|---|
-| Is not compacted | The damaged offsets, from any replicas that have them, or from the remote store |
-| Is compacted, and an ISR member has no damage | All closed segments, from the one that lacks the fewest records |
-| Is compacted, and all have damage | The damaged offsets, from ISR members whose compaction waits for the others |
+| Was never compacted | The damaged offsets, from any replicas or the store, if they have them uncompacted |
+| Otherwise, if an ISR member has no damage | All that may be compacted, from the one that lacks the fewest records |
+| Otherwise | The damaged offsets, from ISR members whose compaction waits for the others |
 
 A mix of two compactions can revive keys, unless each kept its tombstones until the other had compacted past them.
 Nothing is removed before its replacement is complete, so replicas that repair each other lose nothing.
@@ -15,17 +15,18 @@ from __future__ import annotations
 import heapq
 import logging
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager, suppress
+from functools import cached_property
 from operator import attrgetter, itemgetter
 from tempfile import SpooledTemporaryFile
 from typing import IO
 
-from odradek.broker.replication._repair.copies import UNREADABLE, Copies, Copy, NoCopyError, Waiver
+from odradek.broker.replication._repair.copies import CompactedError, Copies, Copy, NoCopyError, Waiver
 from odradek.broker.replication.partition import Partition
-from odradek.log.files._batch_scan import first_offset_of
 from odradek.log.files.file_records import parse_batch
+from odradek.log.management._compaction_evidence import compacted_below, maybe_compacted_below
 from odradek.log.management._lost_markers import with_lost_markers
-from odradek.log.management._splice import Batch, Splice, holes_of, intact_batches, record_loss
+from odradek.log.management._splice import Batch, Splice, holes_of, intact_batches
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition._scrubbing import scrub_segment
 from odradek.log.partition._segment_check import SegmentCheck
@@ -59,54 +60,54 @@ class Attempt:
         self._copies = copies
         self.given_up: list[range] = []
 
-    def compare_gaps(self) -> None:
-        """A gap between segments is damage if another replica has records there, and lawful if none has."""
-        own, log = self._partition._completeness, self._log
-        for gap in own.gaps:
-            offsets = range(max(gap.start, log.local_log_start_offset), min(gap.stop, log.log_end_offset))
-            answers = [_has_records(copy, offsets) for copy in self._copies.all] if offsets else []
-            if any(answers):
-                record_loss(log, offsets.start)
-            elif offsets and (self._copies.unreached or None in answers[: len(self._copies.replicas)]):
-                continue
-            with self._partition.lock:
-                own.gaps = tuple(each for each in own.gaps if each != gap)
-
     def repair(self) -> None:
         """Repair what can be, and give up what the copies' waiver allows."""
-        log, failure = self._log, None
+        log = self._log
         if not damage_of(log):
             return
-        log.flush_up_to(log.active_segment.base_offset)  # or a recovery would cut the log at the damage
-        self._logs.maintenance.checkpoint_recovery_points(log.parent_dir)
-        copies = self._copies.all
-        if log.config.compact:
-            if whole := [each for each in copies if each.is_in_sync and not each.damage]:
-                try:
-                    return self._fetch_again(whole)
-                except NoCopyError:
-                    if self._copies.waiver is Waiver.NONE:
-                        raise
-            copies = self._copies.mixable()
-        for base_offset in dict.fromkeys(each.segment for each in damage_of(log)):
+        self._flush()
+        if not (log.config.compact or compacted_below(self._logs, log, reads=False)):
+            with suppress(CompactedError):
+                return self._repair_uncompacted()
+        if whole := [each for each in self._copies.all if each.is_in_sync and not each.damage]:
             try:
-                self._repair_segment(base_offset, copies)
-            except NoCopyError as error:
-                if log.config.compact:  # see `_check_intact_before`
+                return self._fetch_again(whole)
+            except NoCopyError:
+                if self._copies.waiver is Waiver.NONE:
                     raise
+        copies = self._copies.mixable()
+        for base_offset in dict.fromkeys(each.segment for each in damage_of(log)):
+            self._repair_segment(base_offset, copies, is_compacted=True)
+
+    def _flush(self) -> None:
+        """Or a recovery would cut the log at the damage."""
+        self._log.flush_up_to(self._log.active_segment.base_offset)
+        self._logs.maintenance.checkpoint_recovery_points(self._log.parent_dir)
+
+    def _repair_uncompacted(self) -> None:
+        """Raises `CompactedError` once this log, or every copy of a damaged range, turns out to be compacted."""
+        failure = None
+        for base_offset in dict.fromkeys(each.segment for each in damage_of(self._log)):
+            try:
+                self._repair_segment(base_offset, self._copies.all, is_compacted=False)
+            except NoCopyError as error:
                 failure = failure or error
         if failure is not None:
             raise failure
 
     def _fetch_again(self, copies: Sequence[Copy]) -> None:
-        """The damaged segments, and all that are committed, since any of those may have been compacted."""
-        log, segments = self._log, self._log.local.segments
+        """The damaged segments and the compacted ones. While the cleaner runs, that may be any that is committed."""
+        log = self._log
         last = max((each.segment for each in damage_of(log)), default=-1)
-        ends = (each for each in segments.base_offsets() if each > last)
-        first_end = next(ends, None)
-        if last < 0 or first_end is None:
+        needed = max(last + 1, maybe_compacted_below(self._logs, log, reads=True))
+        if needed > log.active_segment.base_offset:
+            log.roll()
+            self._flush()
+        bases = log.local.segments.base_offsets()
+        if last < 0 or needed > bases[-1]:
             return
-        end = max([first_end, *(each for each in ends if each <= log.high_watermark)])
+        committed = (each for each in bases if each <= log.high_watermark and log.config.compact)
+        end = max([min(each for each in bases if each >= needed), *committed])
         refused: list[tuple[int, Copy]] = []
         failure = None
         for copy in copies:
@@ -130,11 +131,13 @@ class Attempt:
                 raise _LackingError(count)
 
         splice = Splice(self._logs, log, log.local.segments.base_offsets()[0], end)
-        batches = self._copies.fetch(range(log.log_start_offset, end), [copy])
+        batches = self._copies.fetch(
+            range(log.local_log_start_offset, end), [copy, *self._copies.store], is_compacted=True
+        )
         splice.run(batches, self._swapping(), on_lacking=on_lacking)
         logger.warning("%s: repaired by fetching the log below offset %d from %s", tp, end, copy.name)
 
-    def _repair_segment(self, base_offset: int, copies: Sequence[Copy]) -> None:
+    def _repair_segment(self, base_offset: int, copies: Sequence[Copy], *, is_compacted: bool) -> None:
         log = self._log
         key = base_offset, log.local.truncations
         check = self._checks.get(key)
@@ -147,18 +150,20 @@ class Attempt:
         self._copies.used.clear()
         with SpooledTemporaryFile(_SPOOLED_BYTES, dir=log.directory) as spool:
             for hole in holes_of(check, log.local_log_start_offset):
-                for batch in self._copies.fetch(hole, copies, lost):
+                for batch in self._copies.fetch(hole, copies, lost, is_compacted=is_compacted):
                     spool.write(batch.view)
             fetched = spool.tell()
 
             def kept() -> Iterable[Batch]:
                 return heapq.merge(intact_batches(splice.old[0], check), _spooled(spool), key=attrgetter("last_offset"))
 
-            if log.config.compact:
+            if is_compacted:
                 self._check_intact_before(base_offset)
+            elif self._is_compacted:
+                raise CompactedError
             del self._checks[key]
-            batches = with_lost_markers(log, check, lost, kept) if lost else kept()
-            splice.run(batches, self._swapping(), is_mixed=log.config.compact)
+            batches = with_lost_markers(log, check, lost, kept, is_compacted=is_compacted) if lost else kept()
+            splice.run(batches, self._swapping(), is_mixed=is_compacted)
         sources = " and ".join(self._copies.used) or "no other copy"
         logger.warning(
             "%s: repaired segment %d with %d bytes from %s", log.topic_partition, base_offset, fetched, sources
@@ -166,6 +171,11 @@ class Attempt:
         self.given_up += lost
         for offsets in lost:
             logger.error("%s: gave up the offsets %d to %d", log.topic_partition, offsets.start, offsets.stop - 1)
+
+    @cached_property
+    def _is_compacted(self) -> bool:
+        """Asked only once a copy is at hand, since it reads the segments that the scrub has not reached yet."""
+        return maybe_compacted_below(self._logs, self._log, reads=True) > 0
 
     def _check_intact_before(self, base_offset: int) -> None:
         """The new transaction index comes from a replay of these segments, which must not pass over a batch."""
@@ -181,17 +191,6 @@ class Attempt:
         with partition.lock:
             yield
             partition._forget_positions()
-
-
-def _has_records(copy: Copy, offsets: range) -> bool | None:
-    """None if it does not tell. One that is damaged there may have had some."""
-    if any(each.start < offsets.stop and offsets.start < each.stop for each in copy.damage):
-        return True
-    try:
-        with closing(copy.read(offsets)) as batches:
-            return first_offset_of(next(batches)) < offsets.stop
-    except (*UNREADABLE, StopIteration):
-        return None
 
 
 def _spooled(spool: IO[bytes]) -> Iterator[Batch]:

@@ -15,6 +15,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files._batch_scan import first_offset_of
 from odradek.log.management._splice import Batch
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records._stored_checks import shows_compaction
 from odradek.network.protocol.errors import ErrorCode
 
 UNREADABLE = (*NO_ANSWER, CorruptRecordError)
@@ -23,6 +24,10 @@ _LACKING = ErrorCode.CORRUPT_MESSAGE, ErrorCode.OFFSET_OUT_OF_RANGE
 
 class NoCopyError(Exception):
     """No copy that can be reached has the records. The attempt is repeated later."""
+
+
+class CompactedError(Exception):
+    """The log or the copies of its damaged offsets are compacted, so those cannot simply be filled in."""
 
 
 class Waiver(Enum):
@@ -74,9 +79,10 @@ class Copies:
                     [range(each.start, each.end) for each in (() if holding is None else holding.damage)],
                 )
                 self.replicas.append(copy)
-        self.all = list(self.replicas)
+        self.store: list[Copy] = []
         if log.config.remote_storage_enable and (tier := partition.environment.remote_tier) is not None:
-            self.all.append(Copy("the remote store", partial(tier._batches, log)))
+            self.store.append(Copy("the remote store", partial(tier._batches, log)))
+        self.all = [*self.replicas, *self.store]
         self.used: dict[str, None] = {}
         self.failures: dict[str, str] = {}
 
@@ -91,17 +97,22 @@ class Copies:
                 self.failures.setdefault(copy.name, "is not in the ISR, or compacts without regard to other replicas")
         return found
 
-    def fetch(self, offsets: range, copies: Sequence[Copy], lost: list[range] | None = None) -> Iterator[Batch]:
+    def fetch(
+        self, offsets: range, copies: Sequence[Copy], lost: list[range] | None = None, *, is_compacted: bool
+    ) -> Iterator[Batch]:
         """The batches of `offsets`, each from the first of `copies` that has it. Raises `NoCopyError`.
 
-        With `lost`, offsets that none of them has and that the waiver covers are added to it instead.
+        With `lost`, offsets that none of them has and that the waiver covers are added to it instead. Unless the
+        log `is_compacted`, only original batches are taken; `CompactedError` is raised if all others are compacted.
         """
         position = offsets.start
         while position < offsets.stop:
-            start, gaps = position, []
+            start, gaps, compacted = position, [], False
             for copy in (each for each in copies if each.damage_at(start) is None):
-                for found in self._read(copy, range(start, offsets.stop)):
-                    if isinstance(found, int):
+                for found in self._read(copy, range(start, offsets.stop), is_compacted):
+                    if found is None:
+                        compacted = True
+                    elif isinstance(found, int):
                         gaps.append((copy, found))
                     else:
                         position = found.last_offset + 1
@@ -109,16 +120,27 @@ class Copies:
                 if position > start:
                     break
             else:
-                position = self._pass(range(start, offsets.stop), copies, gaps, lost)
+                if gaps and (is_compacted or self._is_given_up(copies, gaps)):
+                    position = min(offsets.stop, *(end for _, end in gaps))
+                elif compacted:
+                    raise CompactedError
+                else:
+                    position = self._give_up(range(start, offsets.stop), copies, gaps, lost)
 
-    def _read(self, copy: Copy, offsets: range) -> Generator[Batch | int, None, None]:
-        """The batches as far as they are without a gap; after a gap, the offset at which the copy goes on."""
+    def _read(self, copy: Copy, offsets: range, is_compacted: bool) -> Generator[Batch | int | None, None, None]:
+        """The batches as far as they are without a gap; after a gap, the offset at which the copy goes on.
+
+        None stands for compaction where there may be none.
+        """
         position = offsets.start
         try:
             with closing(copy.read(offsets)) as batches:
                 for batch in batches:
                     first = first_offset_of(batch)
-                    if first >= offsets.stop or (first > position and not self._log.config.compact):
+                    if not is_compacted and shows_compaction(batch, position):
+                        yield None
+                        return
+                    if first >= offsets.stop or (first > position and not is_compacted):
                         yield first
                         return
                     self._check_history(copy, batch)
@@ -136,14 +158,14 @@ class Copies:
         if batch.magic == 2 and known not in (None, epoch) and epoch >= 0 and not is_committed:
             raise CorruptRecordError(f"it has offset {batch.last_offset} from leader epoch {epoch}, not {known}")
 
-    def _pass(
+    def _is_given_up(self, copies: Sequence[Copy], gaps: Sequence[tuple[Copy, int]]) -> bool:
+        return any(copy.is_decisive for copy, _ in gaps) or (not self.unreached and len(gaps) == len(copies))
+
+    def _give_up(
         self, offsets: range, copies: Sequence[Copy], gaps: Sequence[tuple[Copy, int]], lost: list[range] | None
     ) -> int:
         """No copy has the first offset. Returns the next that one may have."""
         start, ends = offsets.start, [offsets.stop, *(end for _, end in gaps)]
-        is_agreed = not self.unreached and len(gaps) == len(copies) > 0
-        if is_agreed or any(copy.is_decisive or self._log.config.compact for copy, _ in gaps):
-            return min(ends)
         if lost is not None and self._may_give_up():
             end = min(ends)
             for copy in (each for each in copies if all(each is not other for other, _ in gaps)):
@@ -164,7 +186,7 @@ class Copies:
             return min(damage.stop, offsets.stop)
 
         def responds(offset: int) -> bool:
-            with closing(self._read(copy, range(offset, offsets.stop))) as found:
+            with closing(self._read(copy, range(offset, offsets.stop), is_compacted=True)) as found:
                 return next(found, None) is not None
 
         lacking, step = offsets.start, 1

@@ -11,10 +11,12 @@ from functools import partial
 from odradek.broker.replication._peers import NO_ANSWER, Peers
 from odradek.broker.replication._repair.attempt import Attempt, Checks
 from odradek.broker.replication._repair.copies import Copies, NoCopyError, Waiver
+from odradek.broker.replication._repair.gaps import compare_gaps
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import LogError
 from odradek.log.partition._damage import damage_of
+from odradek.log.partition._missing import GAPS
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import GivenUp, GiveUp, Offsets
 from odradek.network.protocol.errors import ErrorCode
@@ -154,9 +156,9 @@ class Repairs:
             self._checks.pop(tp, None)
             return True
         try:
-            attempt = Attempt(partition, log, Copies(self._peers, partition, log), self._checks.setdefault(tp, {}))
-            attempt.compare_gaps()
-            attempt.repair()
+            copies = Copies(self._peers, partition, log)
+            compare_gaps(partition.environment.log_manager, log, copies)
+            Attempt(partition, log, copies, self._checks.setdefault(tp, {})).repair()
         except _FAILURES as error:
             if self._failures.is_new(tp, type(error)):
                 logger.warning("%s: cannot be repaired yet; retrying: %s", tp, error)
@@ -184,4 +186,4 @@ class Repairs:
 
 def _needs_repair(partition: Partition) -> bool:
     log = partition.log
-    return log is not None and bool(partition._completeness.gaps or (log.damage and damage_of(log)))
+    return log is not None and bool(log.missing and (log.missing.of(*GAPS) or damage_of(log)))

@@ -72,7 +72,6 @@ class FollowerCuts:
             partition.topic_partition, missing.start, missing.stop - 1, log.directory,
         )  # fmt: skip
         partition.truncate_fully_and_start_at(missing.start, salvages=True)
-        own.gaps = ()
         return True
 
     def may_miss_deletions(self, partition: Partition, log: PartitionLog, records: Buffer) -> bool:
@@ -103,7 +102,6 @@ class FollowerCuts:
             partition.topic_partition, log.log_end_offset - 1, log.directory,
         )  # fmt: skip
         partition.truncate_fully_and_start_at(log.log_start_offset, salvages=True)
-        partition._completeness.gaps = ()
         return True
 
     def _missing_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> range | None:

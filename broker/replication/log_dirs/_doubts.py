@@ -12,9 +12,12 @@ from odradek.broker.replication._completeness import Completeness
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import StorageError
+from odradek.log.management._compaction_evidence import compacted_below
 from odradek.log.management._last_run import StoppedLog, read_clean_stop, read_losses, write_clean_stop, write_losses
 from odradek.log.management.manager import LogManager
+from odradek.log.partition._damage import change_gaps
 from odradek.log.partition._inspection import gaps_between
+from odradek.log.partition._missing import Cause, Missing, overlaps
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Doubt
@@ -52,25 +55,25 @@ class Doubts:
             tp = log.topic_partition
             was = stopped.get(log.parent_dir, {}).get(tp)
             own = self._pending[tp] = Completeness(_doubt_of(log, was, high_watermarks.initial(log, tp)))
+            log.is_shortened = False  # the doubt stands for it from now on
             if any(tp in lost for lost in self._stored_losses.values()):
                 own.doubt = Doubt.LOST
             if last_broker_epoch is None and not log.config.remote_storage_enable:  # its manifest has the start
                 own.inherited_start = log.log_start_offset
             if own.doubt and _is_replicated(snapshot, tp):
-                own.gaps = self._gaps_of(log, has_shrunk=was is not None and log.size < was.size)
+                self._note_gaps(log, has_shrunk=was is not None and log.size < was.size)
         for path in logs.live_log_dirs:
             self.store_losses(path)
         _log_doubts({tp: own.doubt for tp, own in self._pending.items() if _is_replicated(snapshot, tp)})
 
-    def _gaps_of(self, log: PartitionLog, *, has_shrunk: bool) -> tuple[range, ...]:
-        """Those that compaction does not explain; all of them if bytes have gone since a clean stop."""
-        start = log.local_log_start_offset
-        if log.number_of_segments > 1:
-            if log.config.compact and not has_shrunk:
-                start = max(start, self._logs.first_dirty_offset(log))
-            with suppress(StorageError):  # reported: its directory goes offline
-                return tuple(log.reading(lambda: gaps_between(log.local.segments, start)))
-        return ()
+    def _note_gaps(self, log: PartitionLog, *, has_shrunk: bool) -> None:
+        """Those for which no compaction is recorded; all of them if bytes have gone since a clean stop."""
+        with suppress(StorageError):  # reported: its directory goes offline
+            if gaps := log.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset)):
+                start = 0 if has_shrunk else compacted_below(self._logs, log, reads=False)
+                cause, damage = Cause.SHRUNK if has_shrunk else Cause.UNEXPLAINED, log.missing.of(Cause.DAMAGE)
+                found = [Missing(cause, gap) for gap in gaps if gap.start >= start and not overlaps(gap, damage)]
+                change_gaps(log, lambda known: (*known, *found))
 
     def take(self, tp: TopicPartition) -> Completeness:
         """Under the state change lock, when the partition gets its slot or is deleted."""

@@ -7,7 +7,7 @@ from itertools import islice
 
 from odradek.broker.replication import _compaction
 from odradek.broker.replication._peers import Peers
-from odradek.broker.replication._repair import attempt
+from odradek.broker.replication._repair import attempt, gaps
 from odradek.broker.replication._repair.attempt import Attempt
 from odradek.broker.replication._repair.copies import Copies, Waiver
 from odradek.broker.replication._repair.repairs import Repairs
@@ -65,7 +65,7 @@ def damaged_bytes_are_deleted(patch):
 @mutation(Invariant.ISOLATION, repairs.a_repair_from_another_compaction_revives_no_key)
 def compactions_are_mixed(patch):
     def fetch_again(self, copies):
-        self._repair_segment(damage_of(self._log)[0].segment, copies)
+        self._repair_segment(damage_of(self._log)[0].segment, copies, is_compacted=True)
 
     patch.setattr(Attempt, "_fetch_again", fetch_again)
 
@@ -97,12 +97,18 @@ def gaps_are_not_looked_for(patch):
 
 @mutation(Invariant.DURABILITY, repairs.a_gap_of_an_earlier_release_is_repaired)
 def every_gap_is_lawful(patch):
-    patch.setattr(attempt, "record_loss", lambda log, offset: None)
+    patch.setattr(gaps, "record_loss", lambda log, offset: None)
+
+
+@mutation(Invariant.ISOLATION, repairs.a_log_that_was_compacted_once_is_not_mixed_with_another)
+def only_the_policy_tells_of_compaction(patch):
+    for name in ("compacted_below", "maybe_compacted_below"):
+        patch.setattr(attempt, name, lambda logs, log, reads: 0)
 
 
 @mutation(Invariant.DURABILITY, repairs.any_batch_can_be_given_up)
 def lost_markers_are_not_replaced(patch):
-    patch.setattr(attempt, "with_lost_markers", lambda log, check, lost, kept: kept())
+    patch.setattr(attempt, "with_lost_markers", lambda log, check, lost, kept, is_compacted: kept())
 
 
 @mutation(Invariant.DURABILITY, repairs.nothing_is_given_up_that_an_absent_replica_may_have)
@@ -124,7 +130,7 @@ def a_repair_only_removes_the_damage(patch):
 def a_compacted_log_is_fetched_with_every_other_batch(patch):
     fetch = Copies.fetch
 
-    def every_other(self, *arguments):
-        return islice(fetch(self, *arguments), 0, None, 2 if self._log.topic_partition.topic == "table" else 1)
+    def every_other(self, *arguments, **named):
+        return islice(fetch(self, *arguments, **named), 0, None, 2 if self._log.topic_partition.topic == "table" else 1)
 
     patch.setattr(Copies, "fetch", every_other)

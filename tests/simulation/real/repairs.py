@@ -20,6 +20,11 @@ from odradek.network.protocol.messages.alter_partition_reassignments import (
 )
 from odradek.network.protocol.messages.delete_records import DeleteRecordsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.network.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real import files
 from tests.simulation.real.crash_points import crash_in
@@ -331,6 +336,86 @@ def a_repair_from_another_compaction_revives_no_key(site):
     site.check_all()
 
 
+def _end_compaction_while_replicas_differ(site, *uncompacted):
+    """The second segment has only aborted records, so the others' first segment is whole and a gap follows it."""
+    site.begin()
+    site.send(0, TABLE, (b"kept", site.rng.randbytes(400)))
+    _pause_cleaning(site, *uncompacted)
+    site.end(0)
+    for key in range(2):
+        site.send(1, TABLE, (b"aborted %d" % key, site.rng.randbytes(400)))
+    site.send(0, TABLE, (b"kept too", site.rng.randbytes(400)))
+    site.end(0)
+    site.end(1, commit=False)
+    for key in range(2):
+        site.send(0, TABLE, (b"last %d" % key, site.rng.randbytes(400)))
+        site.end(0)
+        site.cluster.runtime.run_for(1_200)
+    assert [b"aborted 0" in _stored_keys(site, each) for each in BROKERS] == [each in uncompacted for each in BROKERS]
+    policy = AlterableConfig(name="cleanup.policy", value="delete")
+    resource = AlterConfigsResource(resource_type=2, resource_name=TABLE.topic, configs=[policy])
+    assert site.ask(1, IncrementalAlterConfigsRequest(resources=[resource]), 1).responses[0].error_code == 0
+    site.cluster.runtime.run_for(2_500)
+
+
+def _forget_the_compaction(site, number):
+    """As another release leaves a copy of a compacted log."""
+    _forget(site, number, TABLE, "*.seal.deleted", "../cleaner-offset-checkpoint")
+
+
+@script
+def gaps_of_an_earlier_compaction_are_no_damage(site):
+    _end_compaction_while_replicas_differ(site, 2, 3)
+    before = site.content(1, TABLE)
+    for forgets in (False, True):
+        site.kill(1)
+        if forgets:
+            _forget_the_compaction(site, 1)
+        site.start(1)
+        site.check_all()
+        assert site.content(1, TABLE) == before
+        assert not site.log(1, TABLE).missing
+
+
+@script
+def a_log_that_was_compacted_once_is_not_mixed_with_another(site):
+    _end_compaction_while_replicas_differ(site, 2, 3)
+    site.stop(1)
+    _forget_the_compaction(site, 1)
+    site.flip(1, TABLE, 1)
+    site.start(1)
+    site.check_all()
+
+
+@script
+def an_uncompacted_log_takes_no_compacted_range(site):
+    _end_compaction_while_replicas_differ(site, 1)
+    site.flip(1, TABLE, 2)
+    site.check_all()
+    assert b"aborted 0" not in _stored_keys(site, 1)
+
+
+@script
+def gaps_that_compaction_could_have_left_are_not_repaired(site):
+    """Nothing shows whether the earlier release has compacted the log, or has lost its second segment."""
+    site.begin()
+    for key in (b"first", b"again", b"again", b"last"):
+        site.send(0, EVENTS, (key, site.rng.randbytes(400)))
+        site.end(0)
+    site.cluster.runtime.run_for(2_500)
+    site.stop(1)
+    _forget(site, 1, EVENTS, "*.seal.deleted", "../.odradek_cleanshutdown", f"{2:020d}.*")
+    site.start(1)
+    site.wait_in_sync()
+    site.wait(lambda: not site.log(1).missing)
+    assert len(_batches(site)) == 6
+    site.stop(1)
+    _forget(site, 1, EVENTS, "*.seal.deleted", "../.odradek_cleanshutdown", f"{4:020d}.*")
+    site.start(1)  # the newest record of a key is gone now
+    site.wait(lambda: len(_batches(site)) == 8, Invariant.REPAIR)
+    site.check_all()
+
+
 def _lose_a_compacted_segment_silently(site, *numbers):
     """The first, with its seal. Broker 1 has it intact, and damage in the next. Returns the segment's content."""
     site.begin()
@@ -487,10 +572,8 @@ def a_gap_of_an_earlier_release_is_repaired(site):
 def a_gap_that_all_replicas_have_is_no_damage(site):
     _lose_a_segment_of_an_earlier_release(site, *BROKERS)
     site.start(*BROKERS)
-    partitions = [each.server.replica_manager.partitions for each in site.cluster.brokers.values()]
     site.wait_in_sync()
-    site.wait(lambda: not any(each.get(EVENTS)._completeness.gaps for each in partitions))
-    assert not any(site.log(number).damage for number in BROKERS)
+    site.wait(lambda: not any(site.log(number).missing for number in BROKERS))
 
 
 @script
