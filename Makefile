@@ -56,8 +56,8 @@ help:
 	@sed -n '/^#/!q; s/^# //p' Makefile
 
 $(VENV)/bin/python:
-	@command -v $(PYTHON) >/dev/null || { echo "odradek: $(PYTHON) is not installed; install Python 3.11 or newer, or say make PYTHON=..."; exit 1; }
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "odradek: $(PYTHON) is older than 3.11; install a newer one, or say make PYTHON=..."; exit 1; }
+	@command -v $(PYTHON) >/dev/null || { echo "odradek: $(PYTHON) is not installed; install Python 3.11 to 3.14, or say make PYTHON=..."; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "odradek: $(PYTHON) is older than 3.11; install 3.11 to 3.14, or say make PYTHON=..."; exit 1; }
 	@$(PYTHON) -c 'import venv, ensurepip' 2>/dev/null || { echo "odradek: $(PYTHON) has no venv module; on Debian: apt-get install python3-venv"; exit 1; }
 	$(PYTHON) -m venv $(VENV)
 

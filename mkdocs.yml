@@ -70,7 +70,7 @@ nav:
       - Schema registries: command-line/schemas.md
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md
   - Schema registry:
-      - Overview and REST API: registry/README.md
+      - Overview: registry/README.md
       - Managing schemas: registry/command-line.md
       - Compatibility rules: registry/compatibility.md
       - Operating the registry: registry/operations.md
@@ -147,6 +147,8 @@ nav:
       - Commands: reference/commands.md
       - Error messages: reference/errors.md
       - Metrics: reference/metrics.md
+      - Container variables: reference/container-variables.md
+      - Schema registry API: reference/registry.md
       - Kafka APIs: reference/apis.md
       - Python API: reference/python.md
       - Moving from testcontainers: reference/testcontainers.md
@@ -163,6 +165,6 @@ nav:
       - Simulation: development/simulation.md
       - Fault campaign: development/campaign.md
       - Fuzzing: development/fuzzing.md
-      - Microbenchmarks: development/microbenchmarks.md
+      - Benchmarks: development/microbenchmarks.md
       - Soak and connection tests: development/soak.md
       - Reporting a vulnerability: development/reporting.md

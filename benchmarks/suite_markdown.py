@@ -10,6 +10,13 @@ from benchmarks.rounds import flagged
 from benchmarks.suite_parts import MATRIX
 from benchmarks.suite_results import CLIENT, FLAGS, TITLES, Results, Row
 
+_ACTIVITIES = {
+    "produce": "producing",
+    "tail": "producing and consuming",
+    "catchup": "catching up",
+    "commit": "committing offsets",
+}
+
 
 def _measured_with(results: Results) -> str:
     machine = results.machine
@@ -22,7 +29,8 @@ def markdown(results: Results) -> str:
     rows = [row for each in results.parts.values() for row in each]
     lines = [
         _measured_with(results),
-        "Repeated measurements are given as medians. The ratio is Odradek's figure divided by Kafka's.",
+        "Figures are medians of rounds. A rate's ratio is the median of the rounds' ratios of Odradek to Kafka,",
+        "so it can differ from the quotient of the printed rates.",
     ]
     if any(row.may_be_chance for row in rows):
         lines.append("`~` marks a ratio where the ranges of the two brokers' rounds overlap.")
@@ -43,17 +51,22 @@ def _matrix(rows: Sequence[Row]) -> Iterator[str]:
         yield from ("", *table(latency))
 
 
+def _activity(workload: str) -> str:
+    """What a workload does, for a reader who does not know the matrix's names."""
+    return _ACTIVITIES[workload.partition("-")[0]]
+
+
 def _readme_section(results: Results) -> str:
     """The headline figures for the README."""
     rows = results.parts[MATRIX.name]
     targets = [each for each in TITLES if each in _report.targets_in(rows)]
     lines = [
         f"Beside a warm Apache Kafka 3.9.1 on {results.machine.processor}, with keyed JSON records, every codec,",
-        "TLS and replication (`make bench`; [method and all results](docs/performance/README.md)).",
+        "TLS and replication (`make bench`; [all results](docs/performance/README.md)).",
         "Kafka can use more cores than two; one Odradek broker cannot.",
         "Workloads in which Kafka's JVM was still compiling favour Odradek, and are left out of the rates below.",
         "",
-        *_report.summary_table(rows, targets),
+        *_report.summary_table(rows, targets, _activity),
     ]
     titles = {"memory, idle": "Memory when idle", "start to serving": "Start until serving"}
     for row in results.parts.get("start-up", ()):

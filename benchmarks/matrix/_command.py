@@ -1,4 +1,4 @@
-"""Odradek beside Apache Kafka on a matrix of realistic workloads. docs/performance/README.md describes the method.
+"""Odradek beside Apache Kafka on a matrix of realistic workloads. docs/development/microbenchmarks.md has the method.
 
     python -m benchmarks.matrix                          the fixed cells, about 10 minutes
     python -m benchmarks.matrix --seed 7 --cells 10      other cells, about eight minutes

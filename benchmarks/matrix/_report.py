@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import statistics
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from benchmarks.charts import figure
@@ -88,7 +88,9 @@ def table_line(*cells: str) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def summary_table(rows: Sequence[Row], targets: Sequence[str]) -> Iterator[str]:
+def summary_table(
+    rows: Sequence[Row], targets: Sequence[str], named: Callable[[str], str] = "`{}`".format
+) -> Iterator[str]:
     """A Markdown table with a column for each target, to which more lines can be added. Only a warm Kafka counts."""
     warm = [row for row in rows if "compiling" not in row.flags.get("kafka", ())]
     found = [summary(warm, each) if each != "kafka" else None for each in targets]
@@ -97,7 +99,7 @@ def summary_table(rows: Sequence[Row], targets: Sequence[str]) -> Iterator[str]:
     if counts := [each.cells for each in found if each]:
         medians = (f"{each.median:.2f}" if each else "" for each in found)
         yield table_line(f"Rate relative to Kafka, median of {min(counts)} workloads", *medians)
-        worst = (f"{each.worst:.2f} (`{each.worst_cell}`)" if each else "" for each in found)
+        worst = (f"{each.worst:.2f} ({named(each.worst_cell)})" if each else "" for each in found)
         yield table_line("Rate relative to Kafka, worst workload", *worst)
     yield table_line("Memory under load", *(f"{peak_mb(rows, each):,.0f} MB" for each in targets))
 
@@ -111,7 +113,7 @@ def tables(rows: Sequence[Row]) -> Iterator[str]:
     yield ""
     yield f"Each column lists {' / '.join(TITLES.get(each, each) for each in targets)}."
     yield ""
-    yield table_line("Cell", "Unit", "Rate", "Ratio", "Broker CPU, µs/request", "Client CPU, %")
+    yield table_line("Workload", "Unit", "Rate", "Ratio", "Broker CPU, µs/request", "Client CPU, %")
     yield "|---|---|--:|--:|--:|--:|"
     for row in rates(rows):
         cpu, client = by_unit[row.name, CPU].values, by_unit[row.name, CLIENT].values

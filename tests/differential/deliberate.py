@@ -1,4 +1,4 @@
-"""The differences from Kafka that are intended. Each name is a case in the table of docs/kafka/kafka-4.md."""
+"""The differences from Kafka that are intended. Each name is a case in a table of docs/kafka/differences.md."""
 
 import json
 from itertools import takewhile

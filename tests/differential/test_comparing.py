@@ -74,5 +74,5 @@ def test_shrinking_keeps_only_the_steps_that_matter():
 
 
 def test_the_manual_lists_every_deliberate_difference():
-    manual = (ROOT / "docs" / "kafka" / "kafka-4.md").read_text(encoding="utf-8")
+    manual = (ROOT / "docs" / "kafka" / "differences.md").read_text(encoding="utf-8")
     assert [name for name in (*deliberate.VALUES, *deliberate.DIVERGENCES) if f"| {name} |" not in manual] == []

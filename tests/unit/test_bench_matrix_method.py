@@ -152,7 +152,8 @@ def test_an_invalid_cell_is_measured_again_alone_and_both_documents_get_the_summ
     readme, document = stored("--again")
     for text in (readme, document):
         assert "median of 4 workloads | 0.90 |" in text
-        assert f"worst workload | 0.50 (`{FIXED[3].name}`) |" in text
+    assert f"worst workload | 0.50 (`{FIXED[3].name}`) |" in document
+    assert "worst workload | 0.50 (producing) |" in readme
     assert "| Start until serving | 0.50 s | 3.00 s |\n\n## Next" in readme
     assert "old" not in readme
     assert f"| `{FIXED[1].name}` | requests/s | 70.0 / 100 | 0.70 | 7,143 / 5,000 | 10 / 10 |" in document
