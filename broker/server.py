@@ -51,6 +51,7 @@ from odradek.broker.http.health import Health
 from odradek.broker.logging.request_log import request_log
 from odradek.broker.metrics import TICK_MS, MetricsRegistry
 from odradek.broker.registration import broker_id_on_disk
+from odradek.broker.replication._replica.last_run import Stop, resume
 from odradek.broker.replication.log_dirs.failure_queue import LogDirFailures
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
@@ -283,10 +284,6 @@ class BrokerServer:
         recover()
         self.health.add("log directories", log_dirs_check(self.log_manager))
         self._parts.add("log manager", self.log_manager.shutdown)
-        if self.context.tiering is not None:
-            from odradek.broker._tiering.restored_epochs import raise_leader_epochs
-
-            raise_leader_epochs(self.zk, self.log_manager.all_logs())
 
     def _make_metadata_cache(self) -> None:
         broker_id, cluster_id = self.context.broker_id, self.context.cluster_id
@@ -340,17 +337,23 @@ class BrokerServer:
         ports = {endpoint.listener_name: self.bound_port(endpoint.listener_name) for endpoint in config.listeners}
         info = self.broker_info = broker_info(config, ports, context.features.levels)
         keep_producer_ids_new(context, self.log_manager)
-        last_epoch = self.zk.last_broker_epoch(config.broker_id)
+        last_epoch = resume(self.zk, self.log_manager)
         context.broker_epoch = register(context, info, self._must_stop)
         StoredTopics(self.zk, context.metadata_cache, self.scheduler, context.start_gate.open).load()
         doubts = self.replica_manager.doubts
         doubts.load(self.replica_manager.high_watermarks, last_epoch, context.metadata_cache.snapshot)
-        self.log_manager.on_clean_stop = lambda directory, logs: doubts.store(context.broker_epoch, directory, logs)
+        stop = Stop(self.zk, config.broker_id, lambda: context.broker_epoch, self.clock)
+        self._parts.add("record of the stop", lambda: self._record_stop(stop))
+        self.log_manager.on_clean_stop = lambda directory, logs: doubts.store(stop.zxid, directory, logs)
         settings = self.controller_settings = controller_config(config)
         controller = make_controller(context, self.scheduler, info, settings, self.feature_listener)
         self.controller = context.controller = controller
         self._parts.add("controller", controller.shutdown, after=_ZOOKEEPER)  # so it stops after the log manager
         controller.startup()
+
+    def _record_stop(self, stop: Stop) -> None:
+        if self.session.is_connected:
+            stop.record(self.replica_manager.partitions.leaders())
 
     def client_endpoints(self) -> Sequence[EndPoint]:
         """Where clients reach this broker; nothing before it serves them."""

@@ -155,6 +155,7 @@ def controller_config(config: KafkaConfig) -> ControllerConfig:
         leader_imbalance_per_broker_percentage=config.get_int("leader.imbalance.per.broker.percentage"),
         controller_socket_timeout_ms=config.get_int("controller.socket.timeout.ms"),
         request_timeout_ms=config.get_int("request.timeout.ms"),
+        odradek_election_wait_ms=config.get_int("odradek.election.wait.ms"),
     )
 
 

@@ -6,41 +6,55 @@ commit. Each had every committed record. Whether it still has them, only its rep
 | reports                                                               | leader                                       |
 |-----------------------------------------------------------------------|----------------------------------------------|
 | a follower has committed records that the last leader lacks           | the best replica that has them               |
-| a candidate is not in doubt                                           | the best such candidate                      |
+| a candidate is not in doubt                                           | the best, or an ISR member that continues it |
 | enough candidates to include a complete one, or all replicas          | the best of them                             |
 | otherwise                                                             | none: wait for the other replicas            |
 
-The best log is the one whose last record has the highest leader epoch, and then the longest.
+The best log is the one whose last record has the highest leader epoch, and then the longest. These waits end by
+themselves:
+
+| awaited                                                               | at most                                      |
+|-----------------------------------------------------------------------|----------------------------------------------|
+| a running replica that has not reported, and could change the result  | `BRIEF_WAIT_MS`                              |
+| with `min.insync.replicas=1`, a second candidate                      | `BRIEF_WAIT_MS`                              |
+| the same after a restore of ZooKeeper, which voids the candidates     | the long wait                                |
+| a last leader that has acknowledged records which the next one lacks  | the long wait; brief if that is in the ISR   |
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
+from odradek.controller.zk._registrations import LogEnd
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState, _Eligibility
 from odradek.network.protocol._replica_tags import Doubt, Report
+
+BRIEF_WAIT_MS = 10_000
 
 
 def with_eligibility(
     before: PartitionState, after: PartitionState, replicas: Collection[int], min_isr: int
 ) -> PartitionState:
     """`after` with the replicas that stay eligible: all candidates, unless the leader can commit without them."""
-    unclean_epoch = max(before._eligibility.unclean_epoch, after._eligibility.unclean_epoch)
+    known = before.eligibility
+    unclean_epoch = max(known.unclean_epoch, after.eligibility.unclean_epoch)
     can_commit = after.leader != NO_LEADER and len(after.isr) >= min(min_isr, len(replicas))
     eligible: tuple[int, ...] = ()
-    if not can_commit and unclean_epoch == before._eligibility.unclean_epoch:
+    if not can_commit and unclean_epoch == known.unclean_epoch and not known.is_restored:
         eligible = tuple(each for each in candidates_of(before, replicas) if each not in after.isr)
     if unclean_epoch >= 0 and after.leader != NO_LEADER and set(replicas) <= set(after.isr):
         unclean_epoch = -1  # no replica has records of the abandoned history any more
-    found = _Eligibility(eligible, unclean_epoch, before._eligibility.is_stored)
-    return after if found == after._eligibility else replace(after, _eligibility=found)
+    found = _Eligibility(eligible, unclean_epoch, known.is_stored, known.is_restored and after.leader == NO_LEADER)
+    return after if found == after.eligibility else replace(after, eligibility=found)
 
 
 def candidates_of(state: PartitionState, replicas: Collection[int]) -> list[int]:
-    """The ISR, then the eligible replicas, each in the order of the assignment."""
-    return [each for group in (state.isr, state._eligibility.replicas) for each in replicas if each in group]
+    """The ISR, then the eligible replicas, each in the order of the assignment. After a restore, all replicas."""
+    if state.eligibility.is_restored:
+        return list(replicas)
+    return [each for group in (state.isr, state.eligibility.replicas) for each in replicas if each in group]
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +65,8 @@ class Verdict:
     isr: tuple[int, ...] = ()
     ends_dispute: bool = False
     awaited: tuple[int, ...] = ()
+    wait_ms: int | None = None
+    """How long the wait may still last, if it ends by itself."""
 
 
 @dataclass(frozen=True)
@@ -63,40 +79,150 @@ class Ballot:
     reports: Mapping[int, Report]
     min_isr: int
     is_disputed: bool = False
+    acknowledged: Mapping[int, LogEnd] = field(default_factory=dict)
+    """Of replicas that stopped cleanly as the leader: the last record that they acknowledged, if it is uncommitted."""
+    ages_ms: Mapping[int, int] = field(default_factory=dict)
+    """How long ago each replica's broker started or stopped."""
+    open_ms: int = 0
+    """For how long this controller has been asking for reports."""
+    long_wait_ms: int = 0
 
-    @property
+    @cached_property
     def candidates(self) -> list[int]:
         return candidates_of(self.state, self.replicas)
 
     @property
     def silent(self) -> tuple[int, ...]:
-        """Online replicas whose report is on its way."""
+        """Online replicas that have not reported."""
         return tuple(each for each in self.replicas if each in self.online and each not in self.reports)
 
     def verdict(self) -> Verdict:
-        reports, silent = self.reports, self.silent
-        trusted = [each for each in self.candidates if each in reports and reports[each].doubt == Doubt.NONE]
-        if silent and (self.is_disputed or not trusted or not set(silent).isdisjoint(self.state.isr)):
-            return Verdict(awaited=silent)
+        choice = self.choice
+        if wait := self._wait_for_reports(self._decisive() if choice.leader != NO_LEADER else self.silent):
+            return wait
+        return choice if choice.leader == NO_LEADER else self._wait_for_last_leader(choice.leader) or choice
+
+    @cached_property
+    def choice(self) -> Verdict:
+        """The verdict if no other replica were running, and only committed records counted."""
         dispute = self._dispute()
         if dispute is not None and (holders := self._holders(dispute)):
             leader = self._best(holders)
             return Verdict(leader, (leader,), ends_dispute=True)
-        if trusted:
+        if trusted := self._trusted:
             leader = self._best(trusted)
             isr = tuple(each for each in self.state.isr if each in trusted) if leader in self.state.isr else (leader,)
+            if leader not in self.state.isr and dispute is None:
+                leader = next((each for each in self.state.isr if self._continues(each, leader)), leader)
+                isr = (leader,)
             return Verdict(leader, isr, ends_dispute=dispute is not None)
-        if awaited := self._awaited():
-            return Verdict(awaited=awaited)
+        if (awaited := self._awaited()) and (left := self._left_for_others()) != 0:
+            return Verdict(awaited=awaited, wait_ms=left)
         leader = self._best_in_doubt()
         return Verdict(leader, (leader,))
 
+    def unclean_wait(self) -> Verdict | None:
+        """What an unclean election waits for, unless an operator asks for it."""
+        silent = self.silent
+        if wait := self._wait_for_reports(self._decisive() if self.choice.leader != NO_LEADER else silent):
+            return wait
+        if self.choice.leader != NO_LEADER:
+            return None
+        if self.state.eligibility.is_restored and (left := self._left(BRIEF_WAIT_MS, self._running_ms)):
+            return Verdict(awaited=self._absent, wait_ms=left)
+        hopes = tuple(each for each in silent if each in self.candidates)
+        return Verdict(awaited=hopes) if hopes and not self._may_be_complete(self._heard) else None
+
     def fallback(self, *, is_forced: bool) -> int:
         """The leader of an unclean election, or `NO_LEADER`. Only an operator elects a log that was lost whole."""
+        if self.choice.leader != NO_LEADER:
+            return self.choice.leader
         best = self._best(self.reports) if self.reports else NO_LEADER
         if best != NO_LEADER and not (self.reports[best].doubt == Doubt.LOST and self._is_empty(best)):
             return best
         return next(iter(self.silent), best) if is_forced else NO_LEADER
+
+    def missing(self, broker: int) -> int:
+        """How many offsets before its end a reported log lacks for no recorded reason."""
+        report = self.reports[broker]
+        return max(0, report.recorded_start + report.missing_front - self._deleted) + report.missing_inside
+
+    # -- waits ---------------------------------------------------------------------------------------------------------
+
+    def _decisive(self) -> tuple[int, ...]:
+        """The silent replicas that could change a choice. Others than candidates count only if those may not do."""
+        if not self.is_disputed and (self._trusted or self._reliable_leader() is not None):
+            return tuple(each for each in self.silent if each in self.candidates)
+        return self.silent
+
+    def _wait_for_reports(self, silent: Iterable[int]) -> Verdict | None:
+        left = {each: ms for each in silent if (ms := self._left(BRIEF_WAIT_MS, self._asked_ms(each)))}
+        return Verdict(awaited=tuple(left), wait_ms=min(left.values())) if left else None
+
+    def _wait_for_last_leader(self, leader: int) -> Verdict | None:
+        end = LogEnd(self.reports[leader].last_epoch, self.reports[leader].end_offset)
+        ahead = [each for each in self._absent if each in self.candidates and self.acknowledged.get(each, end) > end]
+        if not ahead:
+            return None
+        able_ms = max(map(self._age_ms, self._trusted), default=min(map(self._age_ms, self.reports)))
+        limit_ms = min(BRIEF_WAIT_MS, self.long_wait_ms) if leader in self.state.isr else self.long_wait_ms
+        left = self._left(limit_ms, min(able_ms, *map(self._age_ms, ahead)))
+        return Verdict(awaited=tuple(ahead), wait_ms=left) if left else None
+
+    def _awaited(self) -> tuple[int, ...]:
+        """Where every candidate that has reported is in doubt: those to wait for.
+
+        Fewer than `min.insync.replicas` replicas may have lost data, and at least one may. So one more than that must
+        include a complete one. That takes as many candidates, and one that does not know of a loss. After a restore,
+        any `min.insync.replicas` replicas may have been the last ISR, and one of them must have reported.
+        """
+        heard, absent = self._heard, self._absent
+        absent_candidates = tuple(each for each in absent if each in self.candidates)
+        if len(heard) < max(2, self.min_isr) and absent_candidates:
+            return absent_candidates
+        lost = [each for each in heard if self.reports[each].doubt == Doubt.LOST]
+        if self.state.eligibility.is_restored and len(absent) + len(lost) >= self.min_isr:
+            return absent
+        if len(heard) >= min(self.min_isr, len(self.replicas)) and self._may_be_complete(heard):
+            return ()
+        return absent_candidates or absent
+
+    def _left_for_others(self) -> int | None:
+        """With `min.insync.replicas=1`, a candidate that knows of no loss does not wait for ever."""
+        if self.min_isr > 1 or not self._may_be_complete(self._heard):
+            return None
+        return self._left(self.long_wait_ms if self.state.eligibility.is_restored else BRIEF_WAIT_MS, self._running_ms)
+
+    @property
+    def _running_ms(self) -> int:
+        whole = (each for each in self._heard if self.reports[each].doubt != Doubt.LOST)
+        return max(map(self._asked_ms, whole), default=self.open_ms)
+
+    def _age_ms(self, broker: int) -> int:
+        return self.ages_ms.get(broker, 0)
+
+    def _asked_ms(self, broker: int) -> int:
+        return min(self.open_ms, self._age_ms(broker))
+
+    @staticmethod
+    def _left(limit_ms: int, passed_ms: int) -> int:
+        return max(0, limit_ms - passed_ms)
+
+    # -- comparing the logs --------------------------------------------------------------------------------------------
+
+    @cached_property
+    def _heard(self) -> list[int]:
+        return [each for each in self.candidates if each in self.reports]
+
+    @cached_property
+    def _absent(self) -> tuple[int, ...]:
+        return tuple(each for each in self.replicas if each not in self.reports)
+
+    @cached_property
+    def _trusted(self) -> list[int]:
+        if self.state.eligibility.is_restored:
+            return []
+        return [each for each in self._heard if self.reports[each].doubt == Doubt.NONE]
 
     def _dispute(self) -> Report | None:
         """The lowest dispute. It counts only if its leader can tell what it has committed."""
@@ -115,31 +241,32 @@ class Ballot:
             and (report.high_watermark > dispute.dispute_offset or report.last_epoch == dispute.last_epoch)
         ]
 
-    def _awaited(self) -> tuple[int, ...]:
-        """Where every candidate that has reported is in doubt: those to wait for.
+    def _continues(self, broker: int, other: int) -> bool:
+        """Whether `broker` has all that `other` has, and more. Its doubt then does not matter."""
+        longer, shorter = self.reports.get(broker), self.reports[other]
+        if longer is None or longer.doubt == Doubt.LOST or self.missing(broker) > self.missing(other):
+            return False
+        before = [each.epoch for each in longer.epochs if each.start_offset < shorter.end_offset]
+        return longer.end_offset > shorter.end_offset and shorter.last_epoch in (-1, longer.last_epoch, *before[-1:])
 
-        Fewer than `min.insync.replicas` replicas may have lost data, and at least one may. So one more than that must
-        include a complete one. That takes as many candidates, and one that does not know of a loss.
-        """
-        candidates, reports = self.candidates, self.reports
-        absent = tuple(each for each in self.replicas if each not in reports)
-        absent_candidates = tuple(each for each in absent if each in candidates)
-        heard = [each for each in candidates if each in reports]
-        if len(heard) < max(2, self.min_isr) and absent_candidates:
-            return absent_candidates
-        if len(heard) >= min(self.min_isr, len(self.replicas)) and self._may_be_complete(heard):
-            return ()
-        return absent_candidates or absent
+    def _reliable_leader(self) -> int | None:
+        """The best candidate in doubt, if they can be relied on: another replica may end in uncommitted records."""
+        if len(self._heard) < 2 or not self._may_be_complete(self._heard):
+            return None
+        leader = self._best_candidate()
+        return None if self._is_empty(leader) else leader
+
+    def _best_candidate(self) -> int:
+        heard = self._heard
+        return self._best(each for each in heard if not any(self._has_lost_more(each, other) for other in heard))
 
     def _best_in_doubt(self) -> int:
-        """A candidate, if they can be relied on: another replica may end in records that were never committed."""
         reports = self.reports
-        heard = [each for each in self.candidates if each in reports]
-        if not self._may_be_complete(heard):
-            return self._best([*heard, *reports])
-        leader = self._best(each for each in heard if not any(self._has_lost_more(each, other) for other in heard))
-        if len(heard) > 1 and not self._is_empty(leader):
+        if (leader := self._reliable_leader()) is not None:
             return leader
+        if not self._may_be_complete(self._heard):
+            return self._best([*self._heard, *reports])
+        leader = self._best_candidate()
         return self._best(
             [leader, *(each for each in reports if reports[each].end_offset > reports[leader].end_offset)]
         )
@@ -148,16 +275,12 @@ class Ballot:
         """Whether `broker` has lost earlier records that `other` has. A longer log does not make up for that."""
         lacking, having = self.reports[broker], self.reports[other]
         is_whole = having.doubt != Doubt.LOST and having.end_offset >= lacking.high_watermark
-        return is_whole and self._missing(other) < self._missing(broker)
+        return is_whole and self.missing(other) < self.missing(broker)
 
     @cached_property
     def _deleted(self) -> int:
         """The highest recorded start."""
         return max(report.recorded_start for report in self.reports.values())
-
-    def _missing(self, broker: int) -> int:
-        report = self.reports[broker]
-        return max(0, report.recorded_start + report.missing_front - self._deleted) + report.missing_inside
 
     def _may_be_complete(self, brokers: Iterable[int]) -> bool:
         return any(self.reports[each].doubt != Doubt.LOST for each in brokers)
@@ -172,6 +295,7 @@ class Ballot:
         def rank(broker: int) -> tuple[int, ...]:
             report = self.reports[broker]
             reaches = report.end_offset >= self._deleted
-            return reaches, report.last_epoch, report.end_offset, -self._missing(broker), -report.doubt
+            is_relied_on = report.doubt != Doubt.LOST and broker in self.candidates
+            return reaches, report.last_epoch, report.end_offset, -self.missing(broker), is_relied_on, -report.doubt
 
         return max(brokers, key=rank)

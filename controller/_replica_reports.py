@@ -21,7 +21,9 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
     context = core.context
     if reports is None or broker not in context.brokers or context.brokers[broker].epoch != reports.broker_epoch:
         return
-    context._min_isrs.update((each.topic, each.min_isr) for each in reports.topics if each.topic in context.topics)
+    context.ballots.min_isrs.update(
+        (each.topic, each.min_isr) for each in reports.topics if each.topic in context.topics
+    )
     _relieve(core, broker, [TopicPartition(each.topic, each.partition) for each in reports.stalled])
     changed: list[TopicPartition] = []
     leaving: list[PartitionReplica] = []
@@ -30,13 +32,18 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
         state = context.leadership.get(partition)
         if state is None or state.leader_epoch != report.leader_epoch or context.is_queued_for_deletion(report.topic):
             continue
-        if state.leader == NO_LEADER or broker in state._eligibility.replicas:
-            context._reports.setdefault(partition, {})[broker] = report
+        if state.leader == NO_LEADER or broker in state.eligibility.replicas:
+            context.ballots.reports.setdefault(partition, {})[broker] = report
             changed.append(partition)
         if state.leader != NO_LEADER:
             leaving += _to_remove(core, partition, state, broker, report)
     _remove_from_isr(core, leaving)
     _raise_epochs(core, broker, reports.epochs)
+    elect_waiting(core, reassignment, changed)
+
+
+def elect_waiting(core: ControllerCore, reassignment: Reassignment, changed: list[TopicPartition]) -> None:
+    """Elect leaders where these partitions can have one now, and tell the brokers what the others wait for."""
     results = core.partitions._elect_waiting(changed)
     elected = {partition for partition, result in results.items() if isinstance(result, PartitionState)}
     if unchanged := [partition for partition in changed if partition not in elected]:
@@ -92,7 +99,7 @@ def _to_remove(
             "Deposing leader %d of %s: replica %d has committed records from offset %d on that the leader lacks",
             state.leader, partition, broker, report.dispute_offset,
         )  # fmt: skip
-        core.context._disputed.add(partition)
+        core.context.ballots.disputed.add(partition)
         return [PartitionReplica(partition, state.leader)]
     if report.resigns and broker in state.isr:
         logger.warning("Removing replica %d from the ISR of %s: it may have lost records", broker, partition)

@@ -12,6 +12,7 @@ from odradek.controller.reassignment import Reassignment
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topic_deletion import TopicDeletion
 from odradek.controller.zk import paths
+from odradek.controller.zk._registrations import Registration, current_registrations, read_registrations
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.payloads import BrokerInfo, PartitionState, PayloadError
 from odradek.controller.zk.session import DataHandler
@@ -78,10 +79,17 @@ class BrokerChanges:
                 usable[broker_id] = broker
         return usable
 
-    def _read_reporting(self, live: Mapping[int, BrokerInfo]) -> None:
+    def take_over(self) -> None:
+        """At a failover: the live brokers, and how the last run of every broker began or ended."""
         core = self._core
-        if core.config._takes_reports:
-            core.context._reporting = core.zk._reporting_brokers(live, core.fence)
+        core.context.brokers = self.read_all()
+        if registrations := self._registrations(core.context.brokers):
+            elected = core.zk.read(paths.CONTROLLER)
+            core.context.ballots.take_over(registrations, 0 if elected is None else elected[1].ctime)
+
+    def _registrations(self, live: Mapping[int, BrokerInfo]) -> dict[int, Registration]:
+        core = self._core
+        return current_registrations(core.zk, live, core.fence) if core.config._takes_reports else {}
 
     # -- events --------------------------------------------------------------------------------------------------------
 
@@ -99,9 +107,9 @@ class BrokerChanges:
             if current[broker].epoch > context.brokers[broker].epoch
         )
         logger.info("Newly added brokers: %s, deleted brokers: %s, bounced brokers: %s", new, dead, bounced)
-        reporting = context._reporting
+        reporting = context.ballots.reporting
         if new or bounced:
-            self._read_reporting(current)
+            context.ballots.reporting = set(self._registrations(current))
         for broker in new:
             core.channels.add_broker(current[broker])
         for broker in bounced:
@@ -120,7 +128,7 @@ class BrokerChanges:
         if dead:
             self._forget(dead)
             self._failed(dead)
-        self._announce_beside(reporting ^ context._reporting)
+        self._announce_beside(reporting ^ context.ballots.reporting)
 
     def _announce_beside(self, brokers: Collection[int]) -> None:
         """They have changed their release. Tell the other replicas of their partitions whether reports count now."""
@@ -129,7 +137,9 @@ class BrokerChanges:
             PartitionReplica(item.partition, other)
             for item in context.replicas_on(brokers)
             if not context.is_queued_for_deletion(item.partition.topic)
-            for other in sorted((context.online_replicas(item.partition) & context._reporting).difference(brokers))
+            for other in sorted(
+                (context.online_replicas(item.partition) & context.ballots.reporting).difference(brokers)
+            )
         ]
         online = [item for item in replicas if context.replica_state(item) is ReplicaStatus.ONLINE]
         self._core.replicas.change(online, ReplicaStatus.ONLINE)
@@ -236,7 +246,7 @@ class BrokerChanges:
     def _forget(self, brokers: Collection[int]) -> None:
         for broker in brokers:
             self._core.context.brokers.pop(broker, None)
-            self._core.context._forget_reports(broker)
+            self._core.context.ballots.forget_reports(broker)
 
     def _started(self, brokers: Sequence[int]) -> None:
         """Brokers arrived: tell everyone of them, and them of everything; then their replicas come online."""
@@ -244,6 +254,7 @@ class BrokerChanges:
         logger.info("New broker startup callback for %s", list(brokers))
         for broker in brokers:
             context.offline_dirs.pop(broker, None)
+        context.ballots.note_started(brokers)
         arrived = set(brokers)
         core.send_update_metadata(brokers=[item for item in context.registered_ids if item not in arrived])
         core.send_update_metadata(context.partitions_with_leaders(), brokers)
@@ -264,6 +275,10 @@ class BrokerChanges:
             context.offline_dirs.pop(broker, None)
             context.shutting_down.discard(broker)
         self._replicas_offline(context.replicas_on(brokers))
+        # After the elections, which this would delay. Those that need it wait for reports, and these come later.
+        last_runs = read_registrations(self._core.zk, context.ballots.reporting.intersection(brokers))
+        for broker in brokers:
+            context.ballots.note_stopped(broker, last_runs.get(broker))
         self.unwatch(brokers)
 
     def _replicas_offline(self, replicas: Sequence[PartitionReplica]) -> None:

@@ -29,6 +29,7 @@ class ControllerConfig:
     leader_imbalance_per_broker_percentage: int = 10
     controller_socket_timeout_ms: int = 30000
     request_timeout_ms: int = 30000
+    odradek_election_wait_ms: int = 300_000
 
     @property
     def control_listener(self) -> str:

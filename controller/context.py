@@ -8,13 +8,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 
-from odradek.controller._eligibility import Ballot, with_eligibility
+from odradek.controller._ballots import Ballots, Timing
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
-from odradek.controller.zk.payloads import NO_LEADER, BrokerInfo, PartitionState, ReplicaAssignment, _Eligibility
+from odradek.controller.zk.payloads import BrokerInfo, PartitionState, ReplicaAssignment
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Report
 
 _NOTHING = ReplicaAssignment(())
 
@@ -22,7 +20,8 @@ _NOTHING = ReplicaAssignment(())
 class ControllerContext:
     """The controller's picture of the cluster."""
 
-    def __init__(self) -> None:
+    def __init__(self, _timing: Timing | None = None) -> None:
+        self._timing = _timing or Timing()
         self.on_change: Callable[[TopicPartition | PartitionReplica, str, str], None] | None = None
         """Told of a partition or replica that goes from a state to another, while somebody looks on."""
         self.reset()
@@ -46,10 +45,7 @@ class ControllerContext:
         self.topics_to_delete: set[str] = set()
         self.topics_deletion_started: set[str] = set()
         self.topics_ineligible: set[str] = set()
-        self._reporting: set[int] = set()  # brokers, live or not, that report on their replicas
-        self._reports: dict[TopicPartition, dict[int, Report]] = {}  # of leaderless partitions and eligible replicas
-        self._disputed: set[TopicPartition] = set()  # a follower's report deposed their last leader
-        self._min_isrs: dict[str, int] = {}  # as reported
+        self.ballots = Ballots(self, self._timing)
         # Indexes over the above.
         self.by_broker: defaultdict[int, set[TopicPartition]] = defaultdict(set)
         self.by_leader: defaultdict[int, set[TopicPartition]] = defaultdict(set)
@@ -141,7 +137,6 @@ class ControllerContext:
         self.topics_deletion_started.discard(topic)
         self.topics_ineligible.discard(topic)
         self.topics.discard(topic)
-        self._min_isrs.pop(topic, None)
         topic_id = self.topic_ids.pop(topic, None)
         if topic_id is not None:
             self.topic_names.pop(topic_id, None)
@@ -156,8 +151,8 @@ class ControllerContext:
                 self.by_leader[state.leader].discard(partition)
             self.partition_states.pop(partition, None)
             self.reassigning.discard(partition)
-            self._reports.pop(partition, None)
-            for index in (self.without_leader, self._offline, self._imbalanced, self._disputed):
+            self.ballots.forget_partition(partition)
+            for index in (self.without_leader, self._offline, self._imbalanced):
                 index.discard(partition)
 
     # -- leadership ----------------------------------------------------------------------------------------------------
@@ -169,12 +164,7 @@ class ControllerContext:
         self.leadership[partition] = state
         self.by_leader[state.leader].add(partition)
         self._update_imbalance(partition)
-        if state.leader != NO_LEADER:
-            self._disputed.discard(partition)
-        # Logs change only under a leader. With one, reports serve only to show which eligible replicas are in doubt.
-        is_same_leader = before is not None and before.leader == state.leader
-        if not (is_same_leader and (state.leader == NO_LEADER or state._eligibility.replicas)):
-            self._reports.pop(partition, None)
+        self.ballots.note_leadership(partition, before, state)
 
     def partitions_with_leaders(self) -> list[TopicPartition]:
         """Partitions with leadership information whose topic is not being deleted."""
@@ -191,45 +181,6 @@ class ControllerContext:
             else:
                 found.extend(partitions & self.offline_dirs.get(leader, set()))
         return sorted(item for item in found if item.topic not in self.topics_to_delete)
-
-    # -- eligible replicas ---------------------------------------------------------------------------------------------
-
-    def _is_guarded(self, partition: TopicPartition) -> bool:
-        """Whether elections follow the replicas' reports. That takes several replicas, all of which report."""
-        replicas = self.replicas(partition)
-        return len(replicas) > 1 and self._reporting.issuperset(replicas)
-
-    def _min_isr(self, topic: str) -> int:
-        """Too high a guess is safe: a leader that could commit despite eligible replicas asks to drop them first."""
-        return self._min_isrs.get(topic, 2)
-
-    def _successor(
-        self, partition: TopicPartition, before: PartitionState, after: PartitionState, *, keeps_all: bool = False
-    ) -> PartitionState:
-        """`after` as this controller writes it in place of `before`. Every change of a state passes through here.
-
-        With `keeps_all`, those that leave the ISR stay eligible until the leader asks to drop them.
-        """
-        if self._is_guarded(partition):
-            replicas = self.replicas(partition)
-            min_isr = len(replicas) if keeps_all else self._min_isr(partition.topic)
-            after = with_eligibility(before, after, replicas, min_isr)
-        elif before._eligibility.is_stored or not after._eligibility.is_empty:
-            after = replace(after, _eligibility=_Eligibility(is_stored=before._eligibility.is_stored))
-        return replace(after, controller_epoch=self.epoch)
-
-    def _ballot(self, partition: TopicPartition, state: PartitionState | None) -> Ballot | None:
-        """None unless the partition has no leader, and gets one by the replicas' reports."""
-        if state is None or state.leader != NO_LEADER or not self._is_guarded(partition):
-            return None
-        online, found = self.online_replicas(partition), self._reports.get(partition, {})
-        replicas = self.replicas(partition)
-        reports = {broker: found[broker] for broker in replicas if broker in found and broker in online}
-        return Ballot(replicas, state, online, reports, self._min_isr(partition.topic), partition in self._disputed)
-
-    def _forget_reports(self, broker: int) -> None:
-        for reports in self._reports.values():
-            reports.pop(broker, None)
 
     # -- states --------------------------------------------------------------------------------------------------------
 

@@ -13,6 +13,8 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from odradek.controller import gauges
+from odradek.controller._ballots import Timing
+from odradek.controller._replica_reports import elect_waiting
 from odradek.controller.broker_changes import BrokerChanges
 from odradek.controller.broker_channels import BrokerChannels
 from odradek.controller.config import ControllerConfig
@@ -89,7 +91,8 @@ class Controller(ControllerRequests):
         self._config = config
         self._on_new_broker_epoch = on_new_broker_epoch
         self._events = ControllerEventManager(clock, self._event_failed, metrics, zk.session.waited_ns, workers)
-        self.context = context = ControllerContext()
+        timing = Timing(clock.monotonic_ms, clock.wall_ms, self._elect_in, config.odradek_election_wait_ms)
+        self.context = context = ControllerContext(timing)
         batch = RequestBatch(
             config,
             context,
@@ -219,8 +222,7 @@ class Controller(ControllerRequests):
         zk.exists(paths.REASSIGN_PARTITIONS)
         zk.delete_log_dir_events(zk.log_dir_event_names(), core.fence)
         zk.delete_isr_changes(zk.isr_change_names(), core.fence)
-        context.brokers = self._brokers.read_all()
-        self._brokers._read_reporting(context.brokers)
+        self._brokers.take_over()
         make_up_for(context, zk, self._topics.load())
         self._brokers.watch(context.brokers)
         self._channels.start(context.brokers.values())
@@ -408,6 +410,13 @@ class Controller(ControllerRequests):
             self._deletion.fail_replicas(PartitionReplica(item, broker) for item in failed)
         if done:
             self._deletion.complete_replicas(PartitionReplica(item, broker) for item in done)
+
+    def _elect_in(self, delay_ms: int) -> None:
+        def elect() -> None:
+            elect_waiting(self._core, self._reassignment, sorted(self.context.without_leader))
+
+        put = self._putter("ElectionWaitEnded", ControllerState.BROKER_CHANGE, elect)
+        self._scheduler.schedule_once("election-wait", put, delay_ms)
 
     # -- rebalancing ---------------------------------------------------------------------------------------------------
 

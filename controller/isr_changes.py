@@ -100,7 +100,7 @@ class IsrChanges:
 
     def _successor(self, partition: TopicPartition, wanted: PartitionState) -> PartitionState:
         context = self._core.context
-        return context._successor(partition, context.leadership[partition], wanted)
+        return context.ballots.successor(partition, context.leadership[partition], wanted)
 
     def _write(self, writes: Mapping[TopicPartition, PartitionState]) -> dict[TopicPartition, PartitionState | Code]:
         """Write conditionally. A write that was applied although its answer was lost is recognised by its content."""
@@ -182,7 +182,7 @@ class IsrChanges:
         is_older = wanted.partition_epoch < current.partition_epoch
         # With the same ISR, a leader asks to drop the eligible replicas.
         if _same_but_epochs(wanted, current) and (
-            is_older or self._successor(wish.partition, wanted)._eligibility.replicas == current._eligibility.replicas
+            is_older or self._successor(wish.partition, wanted).eligibility.replicas == current.eligibility.replicas
         ):
             return current
         if is_older:
@@ -231,7 +231,7 @@ def _response(wishes: Sequence[_Wish], outcomes: dict[int, PartitionState | Erro
             answer.isr = list(outcome.isr)
             answer.leader_recovery_state = outcome.recovery_state
             answer.partition_epoch = outcome.partition_epoch
-            if outcome._eligibility.replicas:
+            if outcome.eligibility.replicas:
                 answer.unknown_tags = tags_of(Guidance(has_eligible=True))
         else:
             answer.error_code = outcome

@@ -53,11 +53,11 @@ def _elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool,
     """
     state, verdict = ballot.state, ballot.verdict()
     live = tuple(item for item in ballot.replicas if item in ballot.online)
-    if verdict.leader != NO_LEADER:
-        elected = _elected(state, verdict.leader, verdict.isr)
-        return Election(_with_new_history(elected) if verdict.ends_dispute else elected, live, _is_by_reports=True)
-    if not unclean_allowed or (ballot.silent and not is_forced):
+    if verdict.leader == NO_LEADER and not (unclean_allowed and (is_forced or ballot.unclean_wait() is None)):
         return Election(None)
+    if (choice := ballot.choice).leader != NO_LEADER:
+        elected = _elected(state, choice.leader, choice.isr)
+        return Election(_with_new_history(elected) if choice.ends_dispute else elected, live, _is_by_reports=True)
     leader = ballot.fallback(is_forced=is_forced)
     if leader == NO_LEADER:
         return Election(None)
@@ -108,4 +108,4 @@ def _elected_uncleanly(state: PartitionState, leader: int, record_recovery: bool
 
 def _with_new_history(state: PartitionState) -> PartitionState:
     """Followers give up the committed records of earlier epochs that this leader lacks."""
-    return replace(state, _eligibility=replace(state._eligibility, unclean_epoch=state.leader_epoch))
+    return replace(state, eligibility=replace(state.eligibility, unclean_epoch=state.leader_epoch))

@@ -34,7 +34,7 @@ def make_up_for(context: ControllerContext, zk: ZkClient, written: Mapping[Topic
         changes: dict[TopicPartition, PartitionState] = {}
         for partition, zxid in written.items():
             state = context.leadership[partition]
-            if context._is_guarded(partition) and not _has_stayed(state, zxid, epochs):
+            if context.ballots.is_guarded(partition) and not _has_stayed(state, zxid, epochs):
                 # The replicas' reports decide. A leader that is gone is removed with the other offline replicas.
                 has_leader = state.leader != NO_LEADER and any(broker in epochs for broker in state.isr)
                 changed = replace(state, leader=NO_LEADER, leader_epoch=state.leader_epoch + 1) if has_leader else None
@@ -42,7 +42,7 @@ def make_up_for(context: ControllerContext, zk: ZkClient, written: Mapping[Topic
                 changed = without_returned(state, context.replicas(partition), zxid, epochs)
             if changed is not None:
                 # After an outage of all brokers, those that seem to have stayed are sessions that have yet to expire.
-                changes[partition] = context._successor(partition, state, changed, keeps_all=True)
+                changes[partition] = context.ballots.successor(partition, state, changed, keeps_all=True)
         written = _write(context, zk, changes)
 
 

@@ -61,7 +61,7 @@ def leader_and_isr(
             if (endpoint := context.brokers[leader].endpoint(config.inter_broker_listener)) is not None
         ],
     )
-    if broker in context._reporting:
+    if broker in context.ballots.reporting:
         request.unknown_tags = MARK
     if version < 2:
         request.ungrouped_partition_states = list(states)

@@ -96,9 +96,13 @@ class PartitionStateMachine:
         return self.change(waiting, PartitionStatus.ONLINE, self.offline_rule())
 
     def _is_being_asked(self, partition: TopicPartition) -> bool:
-        """Whether its election only waits for reports that are on their way."""
-        ballot = self._context._ballot(partition, self._context.leadership.get(partition))
-        return ballot is not None and bool(ballot.silent) and ballot.verdict().leader == NO_LEADER
+        """Whether its election, clean or not, only waits for reports that are on their way."""
+        ballots = self._context.ballots
+        if (ballot := ballots.of(partition, self._context.leadership.get(partition))) is None:
+            return False
+        ballots.come_back(ballot.verdict())
+        ballots.come_back(wait := ballot.unclean_wait())
+        return wait is not None and ballot.verdict().leader == NO_LEADER
 
     # -- rules ---------------------------------------------------------------------------------------------------------
 
@@ -106,11 +110,15 @@ class PartitionStateMachine:
         def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
             context = self._context
             online = {item: context.online_replicas(item) for item in states}
-            ballots = {item: ballot for item in states if (ballot := context._ballot(item, states[item])) is not None}
+            ballots = {
+                item: ballot for item in states if (ballot := context.ballots.of(item, states[item])) is not None
+            }
             stuck = [item for item, ballot in ballots.items() if ballot.verdict().leader == NO_LEADER]
             # A guarded partition without a live ISR member first loses its leader, whereupon its replicas report.
             stuck += [
-                item for item in states if online[item].isdisjoint(states[item].isr) and not context._is_guarded(item)
+                item
+                for item in states
+                if online[item].isdisjoint(states[item].isr) and not context.ballots.is_guarded(item)
             ]
             unclean = self._unclean_allowed(stuck, force_unclean)
             recovery = self._config.has_leader_recovery_state
@@ -297,10 +305,10 @@ class PartitionStateMachine:
         for partition, outcome in elections.items():
             if isinstance(outcome, Exception):
                 results[partition] = outcome
-            elif (ballot := context._ballot(partition, states[partition])) and not outcome._is_by_reports:
+            elif (ballot := context.ballots.of(partition, states[partition])) and not outcome._is_by_reports:
                 results[partition] = StateChangeFailed(
                     f"{partition} waits for replicas {list(ballot.verdict().awaited)}: no online replica is known to "
-                    "have every committed record"
+                    "have every acknowledged record"
                 )
             elif outcome.state is None and partition in not_read:
                 retry.append(partition)
@@ -311,7 +319,7 @@ class PartitionStateMachine:
                 )
             else:
                 chosen[partition] = outcome
-                writes[partition] = context._successor(partition, states[partition], outcome.state)
+                writes[partition] = context.ballots.successor(partition, states[partition], outcome.state)
         for partition, written in write_states(context, self._zk, writes).items():
             if isinstance(written, PartitionState):
                 self._elected(partition, written, chosen[partition])

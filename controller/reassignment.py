@@ -219,7 +219,7 @@ class Reassignment:
         if not unneeded:
             return False
         state = self._core.zk.partition_states([partition]).get(partition)
-        if (ballot := self._core.context._ballot(partition, state)) is not None:
+        if (ballot := self._core.context.ballots.of(partition, state)) is not None:
             return not unneeded.isdisjoint(ballot.candidates)  # any of them may be the only one that is complete
         return state is not None and set(state.isr) <= unneeded
 
@@ -227,7 +227,7 @@ class Reassignment:
         if not assignment.being_reassigned:
             return True
         state = self._core.zk.partition_states([partition]).get(partition)
-        if self._core.context._ballot(partition, state) is not None:
+        if self._core.context.ballots.of(partition, state) is not None:
             return False  # the ISR may have lost the records of the replicas that would be deleted
         return state is not None and set(assignment.target) <= set(state.isr)
 
@@ -313,7 +313,7 @@ class Reassignment:
                 return None
             if state.controller_epoch > context.epoch:
                 raise RuntimeError(f"the state of {partition} was written by a newer controller: {state}")
-            raised = context._successor(partition, state, replace(state, leader_epoch=state.leader_epoch + 1))
+            raised = context.ballots.successor(partition, state, replace(state, leader_epoch=state.leader_epoch + 1))
             written = write_states(context, self._core.zk, {partition: raised})[partition]
             if isinstance(written, PartitionState):
                 context.set_leadership(partition, written)

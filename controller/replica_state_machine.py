@@ -205,7 +205,7 @@ class ReplicaStateMachine:
                 isr = state.isr if len(state.isr) == 1 else tuple(item for item in state.isr if item != broker)
                 leader = NO_LEADER if state.leader == broker else state.leader
                 after = replace(state, leader=leader, isr=isr, leader_epoch=state.leader_epoch + 1)
-                writes[partition] = context._successor(partition, state, after)
+                writes[partition] = context.ballots.successor(partition, state, after)
         retry: list[TopicPartition] = []
         for partition, written in write_states(context, self._zk, writes).items():
             if isinstance(written, PartitionState):

@@ -84,8 +84,8 @@ class RequestBatch:
         is_new: bool,
     ) -> None:
         """Tell `brokers` the leadership of a partition, and everybody by UpdateMetadata."""
-        is_guarded = len(assignment.replicas) == 1 or self._context._is_guarded(partition)
-        guidance = _guidance(state._eligibility, is_guarded, False)
+        is_guarded = len(assignment.replicas) == 1 or self._context.ballots.is_guarded(partition)
+        guidance = _guidance(state.eligibility, is_guarded, False)
         for broker in brokers:
             if broker < 0:
                 continue
@@ -105,13 +105,13 @@ class RequestBatch:
                 # Once true it stays true within a batch.
                 is_new=is_new or (before is not None and before.is_new),
                 leader_recovery_state=state.recovery_state,
-                unknown_tags=guidance if broker in self._context._reporting else None,
+                unknown_tags=guidance if broker in self._context.ballots.reporting else None,
             )
         self.add_update_metadata(self._context.registered_ids, [partition])
 
     def _mark_chosen(self, partition: TopicPartition, state: PartitionState) -> None:
         """After `add_leader_and_isr`: the leader was elected by the reports, so it leads even if it is in doubt."""
-        self._leader_and_isr[state.leader][partition].unknown_tags = _guidance(state._eligibility, True, True)
+        self._leader_and_isr[state.leader][partition].unknown_tags = _guidance(state.eligibility, True, True)
 
     def add_stop_replica(self, brokers: Iterable[int], partition: TopicPartition, *, delete: bool) -> None:
         """Tell `brokers` to stop fetching a partition and, with `delete`, to remove its log."""
@@ -158,21 +158,26 @@ class RequestBatch:
         )
 
     def _standing(self, partition: TopicPartition, state: PartitionState) -> dict[int, bytes] | None:
-        eligible, ballot = state._eligibility.replicas, self._context._ballot(partition, state)
+        eligible, ballot = state.eligibility.replicas, self._context.ballots.of(partition, state)
         if not eligible and ballot is None:
             return None
-        reports = self._context._reports.get(partition, {})
+        reports = self._context.ballots.reports.get(partition, {})
         doubted = {broker for broker, report in reports.items() if report.doubt != Doubt.NONE}
         standing = Standing(
             eligible=[each for each in eligible if each not in doubted],
             last_known=[each for each in (*state.isr, *eligible) if each in doubted],
         )
         if ballot is not None:
-            standing.awaited = list(ballot.verdict().awaited)
+            verdict = ballot.verdict()
+            standing.awaited = list(verdict.awaited)
+            standing.ahead = [each for each in verdict.awaited if each in ballot.acknowledged]
+            standing.is_restored = state.eligibility.is_restored
+            if verdict.wait_ms is not None and set(verdict.awaited).isdisjoint(ballot.online):
+                standing.until_ms = self._context.ballots.timing.wall_ms() + verdict.wait_ms
             standing.fallback = ballot.fallback(is_forced=True)
             if standing.fallback in ballot.reports:
                 standing.fallback_end_offset = ballot.reports[standing.fallback].end_offset
-                standing.fallback_missing = ballot._missing(standing.fallback)
+                standing.fallback_missing = ballot.missing(standing.fallback)
         return tags_of(standing)
 
     # -- sending -------------------------------------------------------------------------------------------------------

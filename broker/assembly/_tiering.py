@@ -12,9 +12,9 @@ from odradek.broker._tiering.probed_store import ProbedStore
 from odradek.broker._tiering.read_metrics import ReadMetrics
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.remote_reads import RemoteReads
-from odradek.broker._tiering.restored_epochs import raise_generation
 from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
+from odradek.broker._tiering.settings_generation import raise_generation
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker._tiering.tasks import RemoteTasks
 from odradek.broker.assembly._bounded_reads import BoundedReads

@@ -17,6 +17,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import (
     Doubt,
+    EpochStart,
     EpochWish,
     Report,
     Reports,
@@ -26,6 +27,8 @@ from odradek.network.protocol._replica_tags import (
 )
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest
+
+_EPOCHS = 8
 
 
 def reports_of(broker_epoch: int, asked: Iterable[tuple[Partition, int]]) -> Reports:
@@ -70,6 +73,9 @@ def _report(partition: Partition, leader_epoch: int) -> Report:
     report.end_offset = end if end > start else log.recorded_start
     report.high_watermark = min(log.high_watermark, end) if log.high_watermark > start else log.recorded_start
     report.last_epoch = _epoch_at(log, end - 1) if end > start else -1
+    report.epochs = [
+        EpochStart(epoch=epoch, start_offset=at) for epoch, at in log.leader_epoch_cache.entries[-_EPOCHS:]
+    ]
     if own.dispute is not None:
         report.disputed_leader, report.dispute_offset = own.dispute
     return report

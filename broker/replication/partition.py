@@ -9,11 +9,12 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._completeness import Completeness, StoreWait
+from odradek.broker.replication._replica.acknowledged import Acknowledged
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
@@ -48,6 +49,7 @@ class Partition:
         "_is_withheld",
         "_key",
         "_resigned_at",
+        "acknowledged",
         "adding_replicas",
         "assignment",
         "controller_epoch",
@@ -86,6 +88,7 @@ class Partition:
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
         self._completeness = Completeness()
+        self.acknowledged = Acknowledged()
         self._resigned_at = 0
         """The number of its last resignation; see `Partitions._resign`. Set without the lock."""
         self._is_withheld = False  # a leader that refuses requests, because the remote store may be ahead of it
@@ -278,6 +281,7 @@ class Partition:
     def _ensure_log(self, topic_id: bytes, *, is_new: bool) -> PartitionLog:
         if self.log is None:
             self.log = self.environment.create_log(self.topic_partition, topic_id, is_new=is_new, is_future=False)
+            self.acknowledged.load(self.log)
         if topic_id != ZERO_UUID:
             self.assign_topic_id(topic_id)
         elif self.log.topic_id is not None:
@@ -347,11 +351,13 @@ class Partition:
         with self.lock:
             log, epoch, in_sync = self._led_log(), self.leader_epoch, len(self.isr_state.isr)
             has_enough = in_sync >= log.local.config.min_insync_replicas or in_sync >= self.effective_min_isr
-            write_run(log, run, run.batches if has_enough else self._refuse_acks_all(run), epoch)
+            write_run(log, run, run.batches if has_enough else self._below_min_isr(run, log), epoch)
             if run.aside and all(map(run.has_failed, run.batches)):
                 return False
             if self.remote_replicas:
                 self.end_rests()
+                if not all(map(run.needs_all_replicas, run.batches)):
+                    self.acknowledged.note_append(log, is_exposed=not has_enough)
             if not is_flush_due(log):
                 if not self.remote_replicas:
                     return self._advance_alone(log, log.local.end)
@@ -376,7 +382,7 @@ class Partition:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return log
 
-    def _refuse_acks_all(self, run: Run) -> dict[Any, Batch]:
+    def _below_min_isr(self, run: Run, log: PartitionLog) -> dict[Any, Batch]:
         """Fail the batches that need more in-sync replicas than there are; returns the others."""
         error = ApiError(
             ErrorCode.NOT_ENOUGH_REPLICAS,
@@ -384,7 +390,10 @@ class Partition:
             f"requirement of {self.effective_min_isr} for partition {self.topic_partition}",
         )
         run.aside |= dict.fromkeys(filter(run.needs_all_replicas, run.batches), error)
-        return {sender: batch for sender, batch in run.batches.items() if sender not in run.aside}
+        taken = {sender: batch for sender, batch in run.batches.items() if sender not in run.aside}
+        if taken:
+            self.acknowledged.mark(log)
+        return taken
 
     def append_as_follower(
         self, records: Any, *, source_start: int = 0, is_future: bool = False
@@ -422,6 +431,7 @@ class Partition:
             self.truncations += 1
             if not is_future:
                 self.environment.log_manager.truncate_to({self.topic_partition: offset}, salvages=salvages)
+                self.acknowledged.note_cut(offset)
             if self.future_log is not None:
                 with self._future_log_errors(is_future):
                     self.environment.log_manager.truncate_to({self.topic_partition: offset}, is_future=True)
@@ -433,6 +443,7 @@ class Partition:
             self.truncations += 1
             if not is_future:
                 manager.truncate_fully_and_start_at(tp, offset, salvages=salvages)
+                self.acknowledged.note_cut(0)
             if self.future_log is not None:
                 with self._future_log_errors(is_future):
                     manager.truncate_fully_and_start_at(tp, offset, is_future=True)
@@ -572,6 +583,13 @@ class Partition:
         self.end_rests()
         for replica in self.remote_replicas.values():
             replica.log_end_offset_metadata = LogOffsetMetadata(replica.log_end_offset)
+        self.tidy_marker()
+
+    def tidy_marker(self) -> None:
+        """See `Acknowledged.tidy`. A failure is reported for the log directory."""
+        with self.lock, suppress(StorageError):
+            if self.log is not None:
+                self.acknowledged.tidy(self.log, is_below_min_isr=self.is_under_min_isr)
 
     def end_rests(self) -> None:
         """Under `lock`: followers whose fetches left the partition out have to look at it again, or to be told."""

@@ -150,6 +150,10 @@ class ReplicaManager:
     def _checkpoint(self, path: str) -> None:
         self.high_watermarks._write_in([path], self.partitions.online())
         self.doubts.store_losses(path)
+        for partition in self.partitions.online():
+            log, is_due = partition.log, partition.acknowledged.is_marked or partition.is_under_min_isr
+            if is_due and log is not None and log.parent_dir == path:
+                partition.tidy_marker()
 
     def _checkpoint_soon(self) -> None:
         """A partition is down to one replica or none. Only its high watermark will show a later loss of records."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import base64
 import logging
-from collections.abc import Mapping
 
 from odradek.controller.zk import paths
+from odradek.controller.zk._registrations import read_registrations, registration_write
 from odradek.controller.zk.access import ZnodeAccess, expect
 from odradek.controller.zk.ops import Code, Create, Delete, Exists, Multi, SetData
 from odradek.controller.zk.payloads import (
@@ -37,12 +37,7 @@ class BrokerIdInUseError(ZkError):
 
 
 class BrokerZnodes(ZnodeAccess):
-    """Typed access to `/brokers/ids`, `/brokers/seqid` and `/cluster/id`.
-
-    A broker that reports on its replicas also writes the persistent `/brokers/registrations/N` in the transaction of
-    its registration, so that znode's mzxid is its last broker epoch. A registration by Apache Kafka or an earlier
-    release leaves it behind, and the controller then deletes it.
-    """
+    """Typed access to `/brokers/ids`, `/brokers/seqid` and `/cluster/id`."""
 
     # The session that this process last registered under; 0 before it did.
     _registered_session = 0
@@ -65,7 +60,8 @@ class BrokerZnodes(ZnodeAccess):
         # Created empty and set in one transaction: the stat of the second operation carries the czxid.
         create = (Create(path, None, ephemeral=True), SetData(path, data, 0))
         while True:
-            response = self._one(Multi((*create, *self._registration_record(broker))))
+            record = [registration_write(self, broker.id)] if broker.sends_reports else []
+            response = self._one(Multi((*create, *record)))
             if response.ok:
                 stat = response.results[1].stat
                 assert stat is not None
@@ -98,28 +94,10 @@ class BrokerZnodes(ZnodeAccess):
         logger.info("Registered broker %d with epoch %d", broker.id, epoch)
         return epoch
 
-    def _registration_record(self, broker: BrokerInfo) -> list[Create | SetData]:
-        if not broker.sends_reports:
-            return []
-        path = f"{paths._REGISTRATIONS}/{broker.id}"
-        if self.exists(path):
-            return [SetData(path, None)]
-        self.create_recursive(paths._REGISTRATIONS, None, fail_if_exists=False)
-        return [Create(path)]
-
     def last_broker_epoch(self, broker_id: int) -> int | None:
         """The epoch of the broker's last registration; None unless it sent reports then."""
-        found = self.read(f"{paths._REGISTRATIONS}/{broker_id}")
-        return None if found is None else found[1].mzxid
-
-    def _reporting_brokers(self, live: Mapping[int, BrokerInfo], fence: int) -> set[int]:
-        """The brokers, live or not, whose last registration was by a release that sends reports."""
-        ids = [int(name) for name in self.children(paths._REGISTRATIONS, watch=False) if name.isdecimal()]
-        found = zip(ids, self.read_all([f"{paths._REGISTRATIONS}/{each}" for each in ids]), strict=True)
-        stats = {broker: item[1] for broker, item in found if item is not None}
-        void = [broker for broker, stat in stats.items() if broker in live and stat.mzxid < live[broker].epoch]
-        self.fenced([Delete(f"{paths._REGISTRATIONS}/{each}", stats[each].version) for each in void], fence)
-        return stats.keys() - void
+        found = read_registrations(self, [broker_id]).get(broker_id)
+        return None if found is None else found.broker_epoch
 
     def update_broker(self, broker: BrokerInfo, json_version: int, timestamp_ms: int) -> None:
         """Rewrite an existing registration (changed listeners); the broker epoch stays."""

@@ -337,8 +337,10 @@ class KazooHandle:
 
 
 def _stat(stat: ZnodeStat) -> Stat:
-    owner, children = stat.ephemeralOwner, stat.numChildren
-    return Stat(stat.czxid, stat.mzxid, stat.ctime, stat.version, owner, stat.cversion, stat.pzxid, children)
+    return Stat(
+        stat.czxid, stat.mzxid, stat.ctime, stat.version, stat.ephemeralOwner, stat.cversion, stat.pzxid,
+        stat.numChildren, stat.mtime,
+    )  # fmt: skip
 
 
 def _read_result(item: Any) -> Response:

@@ -41,6 +41,7 @@ class Stat:
     cversion: int = 0
     pzxid: int = 0
     _children: int = 0
+    mtime: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,6 @@ from odradek.log.topic_partition import TopicPartition
 BROKER_IDS = "/brokers/ids"
 BROKER_SEQUENCE_ID = "/brokers/seqid"
 TOPICS = "/brokers/topics"
-_REGISTRATIONS = "/brokers/registrations"  # not Kafka's: see `BrokerZnodes`
 CONTROLLER = "/controller"
 CONTROLLER_EPOCH = "/controller_epoch"
 CLUSTER_ID = "/cluster/id"

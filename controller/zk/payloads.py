@@ -330,10 +330,12 @@ class _Eligibility:
     """The leader epoch of the last election that gave up committed records, until all replicas are in sync."""
     is_stored: bool = False
     """Whether the child exists, even if it is void."""
+    is_restored: bool = False
+    """ZooKeeper has gone back to a backup, so the ISR means nothing until there is a leader again."""
 
     @property
     def is_empty(self) -> bool:
-        return not self.replicas and self.unclean_epoch < 0
+        return not self.replicas and self.unclean_epoch < 0 and not self.is_restored
 
 
 @dataclass(frozen=True, slots=True)
@@ -346,11 +348,11 @@ class PartitionState:
     controller_epoch: int
     recovery_state: int = RECOVERED
     partition_epoch: int = 0
-    _eligibility: _Eligibility = field(default=_Eligibility(), repr=False)
+    eligibility: _Eligibility = field(default=_Eligibility(), repr=False)
 
     def _once_written(self) -> PartitionState:
         """What is read after this state, whose partition epoch is the expected znode version, has been written."""
-        eligibility = self._eligibility
+        eligibility = self.eligibility
         if eligibility.is_stored == eligibility.is_empty:
             eligibility = replace(eligibility, is_stored=not eligibility.is_empty)
         state = self.leader, self.leader_epoch, self.isr, self.controller_epoch, self.recovery_state

@@ -123,7 +123,7 @@ class TopicZnodes(ZnodeAccess):
         for partition, item in zip(parents, self.read_all([paths._eligibility(each) for each in parents]), strict=True):
             if item is not None:
                 state, zxid = states[partition]
-                states[partition] = shared(replace(state, _eligibility=_decode_eligibility(item[0], state))), zxid
+                states[partition] = shared(replace(state, eligibility=_decode_eligibility(item[0], state))), zxid
         return states
 
     def create_partition_states(
@@ -242,7 +242,7 @@ class TopicZnodes(ZnodeAccess):
 def _state_write(partition: TopicPartition, state: PartitionState) -> SetData | Multi:
     """The state and its eligible replicas change in one transaction."""
     write = SetData(paths.partition_state(partition), encode_partition_state(state), state.partition_epoch)
-    eligibility = state._eligibility
+    eligibility = state.eligibility
     if eligibility.is_empty:
         return Multi((write, Delete(paths._eligibility(partition)))) if eligibility.is_stored else write
     store = SetData if eligibility.is_stored else Create
@@ -256,8 +256,9 @@ def _encode_eligibility(state: PartitionState) -> bytes:
             "version": 1,
             "leader_epoch": state.leader_epoch,
             "partition_epoch": state.partition_epoch,
-            "eligible": list(state._eligibility.replicas),
-            "unclean_epoch": state._eligibility.unclean_epoch,
+            "eligible": list(state.eligibility.replicas),
+            "unclean_epoch": state.eligibility.unclean_epoch,
+            **({"restored": True} if state.eligibility.is_restored else {}),
         }
     )
 
@@ -268,12 +269,13 @@ def _decode_eligibility(data: bytes | None, state: PartitionState) -> _Eligibili
     if (value.get("leader_epoch"), value.get("partition_epoch")) == (state.leader_epoch, state.partition_epoch):
         with suppress(PayloadError):
             eligible = tuple(_int_list(value.get("eligible"), what))
-            return _Eligibility(eligible, _int(value.get("unclean_epoch"), what), is_stored=True)
+            unclean_epoch = _int(value.get("unclean_epoch"), what)
+            return _Eligibility(eligible, unclean_epoch, is_stored=True, is_restored=value.get("restored") is True)
     return _Eligibility(is_stored=True)
 
 
 def _written(state: PartitionState, answer: Response) -> PartitionState | Code:
-    if answer.code is Code.NODE_EXISTS or (answer.code is Code.NO_NODE and state._eligibility.is_stored):
+    if answer.code is Code.NODE_EXISTS or (answer.code is Code.NO_NODE and state.eligibility.is_stored):
         return Code.BAD_VERSION  # the znode of the eligible replicas is not as it was read
     return state._once_written() if answer.ok else answer.code
 

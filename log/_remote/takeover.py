@@ -29,12 +29,10 @@ from odradek.log._remote.retention import first_missing
 from odradek.log._remote.store import StoreError
 from odradek.log._remote.writer import Deposed, Found, Leadership, ManifestWriter
 from odradek.log.partition._cuts import sync_start
+from odradek.log.partition._inspection import EPOCH_MARGIN
 from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("log.remote")
-
-EPOCH_MARGIN = 1_000
-"""After ZooKeeper has gone back, others may have seen later leader epochs, which must not be used again."""
 
 
 def take_over(writer: ManifestWriter, reader: Reader) -> int:

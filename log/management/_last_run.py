@@ -1,7 +1,7 @@
 """What a run of the broker leaves in a log directory, so that the next can tell whether each log is complete.
 
-Kafka's marker only says that the files need no recovery. The record of a clean stop names the broker epoch of the run
-that ended, so a directory that is restored from an earlier copy, or has since been used by another release, does not
+Kafka's marker only says that the files need no recovery. The record of a clean stop names the last write of that run to
+ZooKeeper, so a directory that is restored from an earlier copy, or has since been used by another release, does not
 pass for current. The list of losses exists only while some log has yet to catch up.
 """
 
@@ -48,6 +48,17 @@ def read_clean_stop(directory: str, broker_epoch: int | None) -> dict[TopicParti
         return {}
     rows = (line.split() for line in lines[1:])
     return {TopicPartition(topic, int(number)): StoppedLog(*map(int, rest)) for topic, number, *rest in rows}
+
+
+def stop_zxid(directory: str) -> int | None:
+    """What the record of the last clean stop has as its broker epoch."""
+    return next(map(int, _lines(directory, CLEAN_STOP_FILE)), None)
+
+
+def forget_clean_stop(directory: str) -> None:
+    """Raises `OSError`."""
+    if unlink_if_exists(os.path.join(directory, CLEAN_STOP_FILE)):
+        fsync_directory(directory)
 
 
 def write_losses(directory: str, lost: Collection[TopicPartition]) -> None:

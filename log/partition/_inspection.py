@@ -8,8 +8,11 @@ from itertools import pairwise
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files._read_errors import read_at
 from odradek.log.files.segments import LogSegments
-from odradek.log.partition.leader_epoch import EpochEntry
+from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET
+
+EPOCH_MARGIN = 1_000
+"""How far a leader epoch that has gone back is raised past a known one. Others may have been used above that."""
 
 
 def stored_epoch(segments: LogSegments, offset: int) -> EpochEntry | None:
@@ -41,3 +44,16 @@ def gaps_between(segments: LogSegments, start: int) -> list[range]:
         if gap := range(max(start, end), following.base_offset):
             gaps.append(gap)
     return gaps
+
+
+def proves_epoch_above(segments: LogSegments, epochs: LeaderEpochCache, end: int, epoch: int) -> bool:
+    """Whether the log ends in a later epoch than `epoch`. No checksum covers one, so two places must say so.
+
+    Raises `OSError`.
+    """
+    start = next((each.start_offset for each in epochs.entries if each.epoch > epoch), end)
+    last = stored_epoch(segments, end - 1) if start < end else None
+    if last is None or last.epoch != epochs.latest_epoch:
+        return False
+    first = stored_epoch(segments, max(start, segments.first_base_offset or 0))
+    return last.epoch == epochs.loaded_epoch or (first is not None and first != last and first.epoch > epoch)

@@ -69,6 +69,7 @@ class LeaderEpochCache:
         "is_dirty",
         "is_durable",
         "is_urgent",
+        "loaded_epoch",
         "write_lock",
     )
 
@@ -92,6 +93,8 @@ class LeaderEpochCache:
                 self._put(entry.epoch, entry.start_offset)
             self.is_dirty = False
             self.is_durable = True
+        self.loaded_epoch = self.latest_epoch
+        """The last one that the file had, before any recovery."""
 
     @property
     def entries(self) -> list[EpochEntry]:

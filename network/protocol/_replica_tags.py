@@ -58,6 +58,11 @@ class Guidance(Message, flexible=0):
     """The leader epoch of an election that gave up committed records of earlier epochs."""
 
 
+class EpochStart(Struct):
+    epoch: int = int32()
+    start_offset: int = int64()
+
+
 class Report(Struct):
     """From a replica, about its log in the partition's `leader_epoch`."""
 
@@ -82,6 +87,8 @@ class Report(Struct):
     disputed_leader: int = int32(default=-1)
     led_up_to: int = int64(default=-1)
     """Of the partition's last leader: no record of its log from this offset on has been committed."""
+    epochs: list[EpochStart] = array(EpochStart, tag=0)
+    """The last few of its log."""
 
 
 class TopicMinIsr(Struct):
@@ -125,6 +132,12 @@ class Standing(Message, flexible=0):
     fallback_end_offset: int = int64(default=-1)
     fallback_missing: int = int64()
     """The number of offsets before that end which its log lacks for no recorded reason."""
+    ahead: list[int] = array(int32, tag=0)
+    """The awaited replicas that stopped with acknowledged records which were not committed."""
+    is_restored: bool = boolean(tag=1)
+    """ZooKeeper has gone back to a backup, so any replica may have the latest records."""
+    until_ms: int = int64(default=-1, tag=2)
+    """When the wait ends by itself, by the controller's clock."""
 
 
 class Offsets(Struct):

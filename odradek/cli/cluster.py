@@ -238,6 +238,7 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
                 "last_known_replicas": standing.last_known,
                 "fallback": None if standing.fallback < 0 else standing.fallback,
                 "fallback_end_offset": None if standing.fallback_end_offset < 0 else standing.fallback_end_offset,
+                "until_ms": None if standing.until_ms < 0 else standing.until_ms,
                 "text": text,
             }
             for tp, standing, text in waits(picture.metadata)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from typing import NamedTuple
 
 from odradek.log.topic_partition import TopicPartition
@@ -29,6 +30,9 @@ def waits(metadata: ClusterMetadata) -> list[Wait]:
             if each.leader < 0 and each.standing is not None and each.standing.awaited:
                 tp, standing = TopicPartition(topic.name, each.partition), each.standing
                 text = f"{tp} waits for {_brokers(standing.awaited)}: {_reason(each, standing)}."
+                if standing.until_ms >= 0:
+                    until = datetime.fromtimestamp(standing.until_ms / 1000, UTC)
+                    text += f" The wait ends by itself at {until:%H:%M:%S} UTC."
                 found.append(Wait(tp, standing, text + _way_out(tp, standing)))
     return found
 
@@ -47,7 +51,11 @@ def _reason(partition: PartitionMetadata, standing: Standing) -> str:
     for broker in partition.replicas:
         if broker in partition.offline_replicas:
             continue
-        if broker in standing.last_known:
+        if standing.is_restored:
+            reason = "must first be compared with the others, since ZooKeeper has gone back to a backup"
+        elif standing.ahead:
+            reason = f"may lack records that {_brokers(standing.ahead)} acknowledged alone"
+        elif broker in standing.last_known:
             reason = "may have lost records"
         elif broker in standing.awaited:
             reason = "must first report to the controller"

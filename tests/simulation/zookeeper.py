@@ -152,8 +152,10 @@ def _write(op: WriteOp) -> tuple[int, Any]:
 
 
 def _stat(stat: records.Stat) -> ops.Stat:
-    owner, cversion = stat.ephemeral_owner, stat.cversion
-    return ops.Stat(stat.czxid, stat.mzxid, stat.ctime, stat.version, owner, cversion, stat.pzxid, stat.num_children)
+    return ops.Stat(
+        stat.czxid, stat.mzxid, stat.ctime, stat.version, stat.ephemeral_owner, stat.cversion, stat.pzxid,
+        stat.num_children, stat.mtime,
+    )  # fmt: skip
 
 
 def _response(answer: records.Answer, request: Request) -> Response:

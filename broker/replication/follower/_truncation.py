@@ -4,6 +4,7 @@
 |-------------------------------------------------------------------|-----------------------------------------------|
 | lacks records above the follower's high watermark                 | truncates                                     |
 | the same, but may itself have lost committed records              | sets them aside, and truncates                |
+| the same, but they were acknowledged below `min.insync.replicas`  | sets them aside, truncates and reports        |
 | lacks committed records, and another replica can still take over  | keeps them, stops fetching and reports        |
 | lacks committed records, and that is final                        | sets them aside, truncates and reports        |
 
@@ -65,7 +66,15 @@ class Truncation:
         is_unclean = own.guidance.unclean_epoch > (log.leader_epoch_cache.epoch_at(offset) or 0)
         is_proven = own.guidance.is_guarded and log.config.min_insync_replicas > 1
         salvages = count > 0 and (is_unclean or (own.doubt is not Doubt.NONE and not is_proven))
-        if salvages:
+        if count > 0 and offset < partition.acknowledged.exposed_end:
+            logger.error(
+                "%s: truncating from %d to %d: leader %s lacks these records, which were acknowledged below "
+                "min.insync.replicas, so they are set aside in .salvaged files in %s",
+                tp, end, offset, partition.leader_id, log.directory,
+            )  # fmt: skip
+            salvages = True
+            self.on_set_aside(count)
+        elif salvages:
             logger.warning(
                 "%s: truncating from %d to %d; these records may have been committed, so they are set aside in "
                 ".salvaged files in %s",

@@ -11,7 +11,7 @@ from odradek.broker.replication.follower._cuts import FollowerCuts
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.isr import changes
 from odradek.broker.replication.log_dirs import _doubts
-from odradek.controller import context
+from odradek.controller import _ballots
 from odradek.controller._eligibility import Ballot
 from odradek.controller.zk import topics
 from odradek.controller.zk.payloads import _Eligibility
@@ -81,7 +81,7 @@ def a_clean_stop_ends_a_doubt(patch):
 
 @mutation(Invariant.GOOD_REPLICAS_LEAD, the_last_to_stop_stays_away)
 def no_replica_is_eligible(patch):
-    patch.setattr(context, "with_eligibility", lambda before, after, replicas, min_isr: after)
+    patch.setattr(_ballots, "with_eligibility", lambda before, after, replicas, min_isr: after)
 
 
 @mutation(Invariant.DURABILITY, all_are_killed_and_the_empty_one_returns_first)

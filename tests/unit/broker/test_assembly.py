@@ -34,6 +34,7 @@ STOP_ORDER = [
     "share group look-ups",
     "share coordinator",
     "topic administration",
+    "record of the stop",
     "log directory failures",
     "replica manager",
     "controller channel",

@@ -6,20 +6,26 @@ from random import Random
 
 import pytest
 
-from odradek.controller._eligibility import Ballot, with_eligibility
+from odradek.controller._eligibility import BRIEF_WAIT_MS, Ballot, with_eligibility
+from odradek.controller.leader_election_rules import _elect_by_reports
+from odradek.controller.zk._registrations import LogEnd
 from odradek.controller.zk.payloads import PartitionState, _Eligibility
 from odradek.controller.zk.topics import _decode_eligibility, _encode_eligibility
-from odradek.network.protocol._replica_tags import Doubt, Report
+from odradek.network.protocol._replica_tags import Doubt, EpochStart, Report
 
 REPLICAS = (1, 2, 3)
 
 
 def state(leader, isr, eligible=(), unclean_epoch=-1):
-    return PartitionState(leader, 7, isr, 1, _eligibility=_Eligibility(eligible, unclean_epoch))
+    return PartitionState(leader, 7, isr, 1, eligibility=_Eligibility(eligible, unclean_epoch))
 
 
 def log(end, doubt=Doubt.UNSURE, epoch=1, **more):
     return Report(doubt=doubt, last_epoch=epoch if end else -1, end_offset=end, **more)
+
+
+def starts(*entries):
+    return [EpochStart(epoch=epoch, start_offset=offset) for epoch, offset in entries]
 
 
 def verdict(isr, eligible, reports, min_isr=2, silent=()):
@@ -45,20 +51,27 @@ EMPTY, CLEAN = log(0, Doubt.LOST), log(40, Doubt.NONE)
     ],
 )
 def test_replicas_stay_eligible_until_the_leader_can_commit_without_them(before, after, min_isr, eligible):
-    assert with_eligibility(before, after, REPLICAS, min_isr)._eligibility.replicas == eligible
+    assert with_eligibility(before, after, REPLICAS, min_isr).eligibility.replicas == eligible
 
 
 def test_an_unclean_election_is_kept_until_all_replicas_are_in_sync():
     unclean = state(1, (1,), unclean_epoch=7)
-    assert with_eligibility(unclean, state(1, (1, 2)), REPLICAS, 2)._eligibility.unclean_epoch == 7
-    assert with_eligibility(unclean, state(1, (1, 2, 3)), REPLICAS, 2)._eligibility.is_empty
+    assert with_eligibility(unclean, state(1, (1, 2)), REPLICAS, 2).eligibility.unclean_epoch == 7
+    assert with_eligibility(unclean, state(1, (1, 2, 3)), REPLICAS, 2).eligibility.is_empty
 
 
 @pytest.mark.parametrize(
     ("isr", "eligible", "reports", "min_isr", "expected"),
     [
         ((1,), (3,), {3: CLEAN}, 2, 3),
-        ((1,), (3,), {1: log(50), 3: CLEAN}, 2, 3),
+        ((1,), (3,), {1: log(40), 3: CLEAN}, 2, 3),
+        ((1,), (3,), {1: log(50), 3: CLEAN}, 2, 1),
+        ((1,), (3,), {1: log(50, epoch=2, epochs=starts((1, 0), (2, 40))), 3: CLEAN}, 2, 1),
+        ((1,), (3,), {1: log(50, epoch=2, epochs=starts((1, 0), (2, 39))), 3: CLEAN}, 2, 3),
+        ((1,), (3,), {1: log(50, epoch=2), 3: CLEAN}, 2, 3),
+        ((1,), (3,), {1: log(50, missing_inside=1), 3: CLEAN}, 2, 3),
+        ((1,), (3,), {1: log(50, Doubt.LOST), 3: CLEAN}, 2, 3),
+        ((3,), (1,), {1: log(50), 3: CLEAN}, 2, 3),
         ((1,), (3,), {1: log(20), 2: CLEAN}, 2, (3,)),
         ((1,), (2, 3), {1: EMPTY}, 2, (2, 3)),
         ((1,), (2, 3), {1: EMPTY, 2: log(40)}, 2, 2),
@@ -80,16 +93,80 @@ def test_verdicts(isr, eligible, reports, min_isr, expected):
     assert verdict(isr, eligible, reports, min_isr) == expected
 
 
-def test_only_an_isr_member_that_is_online_delays_a_replica_that_is_not_in_doubt():
+def test_only_a_candidate_that_is_online_delays_a_replica_that_is_not_in_doubt():
     assert verdict((1,), (3,), {3: CLEAN}, silent=[1]) == (1,)
     assert verdict((1,), (3,), {3: CLEAN}, silent=[2]) == 3
+
+
+LONG_MS = 300_000
+AHEAD = {"acknowledged": {1: LogEnd(2, 50)}}
+
+
+def elected_after(isr, eligible, reports, min_isr=2, silent=(), unclean=False, restored=False, **more):
+    """The leader and the time that it waits; None if there is none without another replica."""
+    now = replace(state(-1, isr), eligibility=_Eligibility(eligible, is_restored=restored))
+    for ms in (0, BRIEF_WAIT_MS - 1, BRIEF_WAIT_MS, LONG_MS - 1, LONG_MS, 100 * LONG_MS):
+        timing = {"ages_ms": dict.fromkeys(REPLICAS, ms), "open_ms": ms, "long_wait_ms": LONG_MS}
+        ballot = Ballot(REPLICAS, now, {*reports, *silent}, reports, min_isr, **timing, **more)
+        election = _elect_by_reports(ballot, unclean_allowed=unclean, is_forced=False, record_recovery=True)
+        if election.state is not None:
+            return election.state.leader, ms
+    return None
+
+
+@pytest.mark.parametrize(
+    ("isr", "eligible", "reports", "more", "expected"),
+    [
+        # A running replica that does not report.
+        ((1,), (), {1: log(40)}, {"min_isr": 1, "silent": [2]}, (1, BRIEF_WAIT_MS)),
+        ((1,), (2,), {1: log(40)}, {"silent": [2]}, None),
+        ((1,), (2,), {1: log(40)}, {"silent": [2], "unclean": True}, (1, BRIEF_WAIT_MS)),
+        ((1,), (2,), {1: log(40), 2: log(40)}, {"silent": [3]}, (1, 0)),
+        ((1,), (2,), {2: CLEAN}, {"silent": [1]}, (2, BRIEF_WAIT_MS)),
+        ((1,), (), {2: CLEAN}, {"silent": [1], "unclean": True}, None),
+        ((1,), (), {2: CLEAN}, {"silent": [3], "unclean": True}, (2, BRIEF_WAIT_MS)),
+        # One that stays away.
+        ((1,), (2,), {1: log(40)}, {"min_isr": 1}, (1, BRIEF_WAIT_MS)),
+        ((1,), (2,), {2: log(40)}, {"min_isr": 1}, (2, BRIEF_WAIT_MS)),
+        ((1,), (2,), {1: log(20), 3: CLEAN}, {"min_isr": 1}, (3, BRIEF_WAIT_MS)),
+        ((1,), (2,), {1: log(20, Doubt.LOST)}, {"min_isr": 1}, None),
+        ((1,), (), {2: CLEAN}, {"min_isr": 1}, None),
+        ((1,), (2,), {1: log(40)}, {}, None),
+        ((1,), (2,), {1: log(40), 3: CLEAN}, {"unclean": True}, (1, 0)),
+        # A last leader that has acknowledged more.
+        ((1,), (2,), {2: CLEAN}, AHEAD, (2, LONG_MS)),
+        ((1,), (2,), {2: CLEAN}, {**AHEAD, "silent": [1]}, (2, LONG_MS)),
+        ((1,), (2,), {2: CLEAN}, {**AHEAD, "unclean": True}, (2, 0)),
+        ((1,), (2,), {2: log(50, Doubt.NONE, epoch=2)}, AHEAD, (2, 0)),
+        ((1,), (2,), {2: log(41, Doubt.NONE, epoch=3)}, AHEAD, (2, 0)),
+        ((1,), (2,), {1: log(50, Doubt.NONE, epoch=2), 2: CLEAN}, AHEAD, (1, 0)),
+        ((2,), (1,), {2: CLEAN}, AHEAD, (2, BRIEF_WAIT_MS)),
+        ((3,), (2,), {2: CLEAN}, AHEAD, (2, 0)),
+        # A restored ZooKeeper.
+        ((1,), (), {1: CLEAN}, {"restored": True}, None),
+        ((1,), (), {1: CLEAN, 3: log(50, epoch=4)}, {"restored": True}, (3, 0)),
+        ((1,), (), {1: CLEAN, 3: EMPTY}, {"restored": True}, None),
+        ((1,), (), {1: CLEAN, 3: log(50, epoch=4)}, {"restored": True, "min_isr": 1}, (3, LONG_MS)),
+        ((1,), (), {1: CLEAN, 2: log(60, epoch=5), 3: EMPTY}, {"restored": True, "min_isr": 1}, (2, 0)),
+        ((1,), (), {1: CLEAN}, {"restored": True, "unclean": True}, (1, BRIEF_WAIT_MS)),
+    ],
+)
+def test_waits(isr, eligible, reports, more, expected):
+    assert elected_after(isr, eligible, reports, **more) == expected
+
+
+def test_no_replica_of_a_restored_isr_becomes_eligible():
+    restored = replace(state(-1, (1, 2)), eligibility=_Eligibility(is_restored=True))
+    assert with_eligibility(restored, state(-1, (2,)), REPLICAS, 2).eligibility == restored.eligibility
+    assert with_eligibility(restored, state(3, (3,)), REPLICAS, 2).eligibility.is_empty
+    assert _decode_eligibility(_encode_eligibility(restored), restored).is_restored
 
 
 def history(rng):
     """Logs as lists of leader epochs, after commits, elections and ISR changes; and the committed records."""
     logs, now, committed = {each: [] for each in REPLICAS}, state(1, REPLICAS), []
     for epoch in range(1, 9):
-        leader = rng.choice(now.isr + now._eligibility.replicas)
+        leader = rng.choice(now.isr + now.eligibility.replicas)
         isr = (leader, *(each for each in REPLICAS if each != leader and rng.random() < 0.6))
         now = with_eligibility(now, state(leader, isr), REPLICAS, 2)
         logs[leader] += [epoch] * rng.randint(1, 3)

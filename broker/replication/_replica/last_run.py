@@ -1,0 +1,83 @@
+"""What a clean stop leaves in ZooKeeper and in the log directories, and what the next start makes of the two.
+
+Both get the zxid of the same write. A directory with a lower one is from an earlier run, and one with a higher one
+shows that ZooKeeper has gone back.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+
+from odradek.broker.replication._replica.restored import void_older_states
+from odradek.broker.replication.partition import Partition
+from odradek.controller.zk._registrations import LogEnd, read_registrations, record_stop
+from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.session import ZkError
+from odradek.log.management._last_run import forget_clean_stop, stop_zxid
+from odradek.log.management.manager import LogManager
+from odradek.timer.clock import Clock
+from odradek.timer.worker import Worker
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+_STOP_MS = 3_000
+"""How long a stop waits for ZooKeeper."""
+
+
+def resume(zk: ZkClient, logs: LogManager) -> int | None:
+    """Before the broker registers. Returns the zxid of its last run, or None if that was of another release.
+
+    Raises `ZkError`.
+    """
+    stops = {path: zxid for path in logs.live_log_dirs if (zxid := stop_zxid(path)) is not None}
+    zk.sync()
+    last = read_registrations(zk, [logs.broker_id]).get(logs.broker_id)
+    later = [path for path, zxid in stops.items() if last is not None and zxid > last.stat.mzxid]
+    void_older_states(zk, logs.broker_id, logs.all_logs(), has_gone_back=bool(later))
+    for path in later:
+        with suppress(OSError):
+            forget_clean_stop(path)  # or a start after a kill would notice the same restore again
+    if last is None:
+        return None
+    return last.broker_epoch if last.broker_epoch in stops.values() else last.stat.mzxid
+
+
+class Stop:
+    """`record` is called once no request is served any more. Without ZooKeeper, the broker epoch serves as `zxid`."""
+
+    def __init__(self, zk: ZkClient, broker_id: int, broker_epoch: Callable[[], int], clock: Clock) -> None:
+        self._zk = zk
+        self._broker_id = broker_id
+        self._broker_epoch = broker_epoch
+        self._clock = clock
+        self._zxid: int | None = None
+
+    @property
+    def zxid(self) -> int:
+        return self._broker_epoch() if self._zxid is None else self._zxid
+
+    def record(self, led: Iterable[Partition]) -> None:
+        """Takes no lock, since a disk may hang."""
+        ends = {each.topic_partition: end for each in led if (end := _uncommitted(each)) is not None}
+
+        def write() -> None:
+            try:
+                self._zxid = record_stop(self._zk, self._broker_id, self._broker_epoch(), ends)
+            except ZkError as error:
+                logger.warning("cannot record the stop in ZooKeeper: %s", error)
+            worker.request_stop()
+
+        worker = Worker("stop-recorder", write, self._clock)
+        worker.start()
+        worker.join(_STOP_MS)
+
+
+def _uncommitted(partition: Partition) -> LogEnd | None:
+    """The last acknowledged record, if it is uncommitted. Any that an earlier leader wrote may be acknowledged."""
+    log, end = partition.log, max(partition.acknowledged.end, partition._completeness.led_from)
+    if log is None or end <= log.high_watermark:
+        return None
+    epoch = log.leader_epoch_cache.epoch_at(end - 1)
+    return None if epoch is None else LogEnd(epoch, end)

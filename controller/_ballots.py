@@ -1,0 +1,141 @@
+"""What the active controller has heard from the replicas, and the ballots that it makes of that. Event thread only."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, replace
+from typing import Protocol
+
+from odradek.controller._eligibility import Ballot, Verdict, with_eligibility
+from odradek.controller.zk._registrations import LogEnd, Registration
+from odradek.controller.zk.payloads import NO_LEADER, PartitionState, _Eligibility
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Report
+
+
+class _Cluster(Protocol):
+    epoch: int
+
+    def replicas(self, partition: TopicPartition) -> tuple[int, ...]: ...
+    def online_replicas(self, partition: TopicPartition) -> set[int]: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Timing:
+    """The default is for a controller in which no time passes."""
+
+    now_ms: Callable[[], int] = lambda: 0
+    wall_ms: Callable[[], int] = lambda: 0
+    elect_in: Callable[[int], None] = lambda delay_ms: None
+    """Has the partitions without a leader looked at again."""
+    long_wait_ms: int = 0
+
+
+class Ballots:
+    """Of one term."""
+
+    def __init__(self, cluster: _Cluster, timing: Timing) -> None:
+        self._cluster = cluster
+        self.timing = timing
+        self.reporting: set[int] = set()
+        """Brokers, live or not, that report on their replicas."""
+        self.reports: dict[TopicPartition, dict[int, Report]] = {}
+        """Of the replicas of partitions without a leader, and of eligible replicas."""
+        self.disputed: set[TopicPartition] = set()
+        """A follower's report has deposed their last leader."""
+        self.min_isrs: dict[str, int] = {}
+        self._opened_ms: dict[TopicPartition, int] = {}
+        self._changed_ms: dict[int, int] = {}
+        self._acknowledged: dict[int, Mapping[TopicPartition, LogEnd]] = {}
+        self._due_ms: int | None = None
+
+    # -- news ----------------------------------------------------------------------------------------------------------
+
+    def take_over(self, registrations: Mapping[int, Registration], zookeeper_ms: int) -> None:
+        """Waits go on where the last controller left them. `zookeeper_ms` is the time by ZooKeeper's clock."""
+        self.reporting, now = set(registrations), self.timing.now_ms()
+        for broker, each in registrations.items():
+            self._changed_ms[broker] = now - max(0, zookeeper_ms - each.stat.mtime)
+            self._acknowledged[broker] = each.acknowledged
+
+    def note_started(self, brokers: Iterable[int]) -> None:
+        self._changed_ms.update(dict.fromkeys(brokers, self.timing.now_ms()))
+
+    def note_stopped(self, broker: int, registration: Registration | None) -> None:
+        self._changed_ms[broker] = self.timing.now_ms()
+        self._acknowledged[broker] = {} if registration is None else registration.acknowledged
+
+    def forget_reports(self, broker: int) -> None:
+        for reports in self.reports.values():
+            reports.pop(broker, None)
+
+    def note_leadership(self, partition: TopicPartition, before: PartitionState | None, after: PartitionState) -> None:
+        if after.leader == NO_LEADER:
+            self._opened_ms.setdefault(partition, self.timing.now_ms())
+        else:
+            self._opened_ms.pop(partition, None)
+            self.disputed.discard(partition)
+        # Logs change only under a leader. With one, reports serve only to show which eligible replicas are in doubt.
+        is_same_leader = before is not None and before.leader == after.leader
+        if not (is_same_leader and (after.leader == NO_LEADER or after.eligibility.replicas)):
+            self.reports.pop(partition, None)
+
+    def forget_partition(self, partition: TopicPartition) -> None:
+        self.reports.pop(partition, None)
+        self._opened_ms.pop(partition, None)
+        self.disputed.discard(partition)
+        self.min_isrs.pop(partition.topic, None)
+
+    # -- questions -----------------------------------------------------------------------------------------------------
+
+    def is_guarded(self, partition: TopicPartition) -> bool:
+        """Whether elections follow the replicas' reports. That takes several replicas, all of which report."""
+        replicas = self._cluster.replicas(partition)
+        return len(replicas) > 1 and self.reporting.issuperset(replicas)
+
+    def of(self, partition: TopicPartition, state: PartitionState | None) -> Ballot | None:
+        """None unless the partition has no leader, and gets one by the replicas' reports."""
+        if state is None or state.leader != NO_LEADER or not self.is_guarded(partition):
+            return None
+        replicas, online = self._cluster.replicas(partition), self._cluster.online_replicas(partition)
+        found, now = self.reports.get(partition, {}), self.timing.now_ms()
+        stops = ((broker, self._acknowledged.get(broker, {}).get(partition)) for broker in replicas)
+        return Ballot(
+            replicas,
+            state,
+            online,
+            {broker: found[broker] for broker in replicas if broker in found and broker in online},
+            self._min_isr(partition.topic),
+            is_disputed=partition in self.disputed,
+            acknowledged={broker: end for broker, end in stops if end is not None},
+            ages_ms={broker: now - self._changed_ms.get(broker, now) for broker in replicas},
+            open_ms=now - self._opened_ms.get(partition, now),
+            long_wait_ms=self.timing.long_wait_ms,
+        )
+
+    def successor(
+        self, partition: TopicPartition, before: PartitionState, after: PartitionState, *, keeps_all: bool = False
+    ) -> PartitionState:
+        """`after` as this controller writes it in place of `before`. Every change of a state passes through here.
+
+        With `keeps_all`, those that leave the ISR stay eligible until the leader asks to drop them.
+        """
+        if self.is_guarded(partition):
+            replicas = self._cluster.replicas(partition)
+            min_isr = len(replicas) if keeps_all else self._min_isr(partition.topic)
+            after = with_eligibility(before, after, replicas, min_isr)
+        elif before.eligibility.is_stored or not after.eligibility.is_empty:
+            after = replace(after, eligibility=_Eligibility(is_stored=before.eligibility.is_stored))
+        return replace(after, controller_epoch=self._cluster.epoch)
+
+    def come_back(self, wait: Verdict | None) -> None:
+        """Have the partitions looked at again when `wait` ends, unless that happens earlier anyway."""
+        if wait is not None and wait.wait_ms is not None:
+            now = self.timing.now_ms()
+            if self._due_ms is None or not now < self._due_ms <= now + wait.wait_ms:
+                self._due_ms = now + wait.wait_ms
+                self.timing.elect_in(wait.wait_ms + 1)
+
+    def _min_isr(self, topic: str) -> int:
+        """Too high a guess is safe: a leader that could commit despite eligible replicas asks to drop them first."""
+        return self.min_isrs.get(topic, 2)
