@@ -7,6 +7,8 @@ from pathlib import Path
 
 from odradek.broker.replication import become_leader_or_follower, replica_manager
 from odradek.broker.replication._completeness import Completeness
+from odradek.broker.replication._replica import last_run
+from odradek.broker.replication._replica.acknowledged import Acknowledged
 from odradek.broker.replication.follower._cuts import FollowerCuts
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.isr import changes
@@ -21,6 +23,7 @@ from odradek.log.partition.base import LogBase
 from odradek.network.protocol._replica_tags import Doubt
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
+from tests.simulation.real import elections
 from tests.simulation.real.lost_data import (
     a_controller_misses_that_the_leader_has_restarted,
     a_doubt_outlasts_a_clean_stop,
@@ -194,3 +197,23 @@ def nothing_above_the_high_watermark_is_set_aside(patch):
     patch.setattr(
         Truncation, "_cut_above_high_watermark", lambda self, partition, log, offset: partition.truncate_to(offset)
     )
+
+
+@mutation(Invariant.CLEAN_ELECTION, elections.the_election_waits_for_a_last_leader_that_is_ahead)
+def a_last_leader_says_nothing(patch):
+    patch.setattr(last_run, "_uncommitted", lambda partition: None)
+
+
+@mutation(Invariant.KEPT_COPIES, elections.what_a_killed_leader_took_alone_is_set_aside)
+def a_kill_forgets_what_was_acknowledged_alone(patch):
+    patch.setattr(Acknowledged, "load", lambda self, log: None)
+
+
+@mutation(Invariant.DURABILITY, elections.a_killed_leader_that_is_back_in_time_keeps_what_it_took_alone)
+def a_doubt_loses_to_a_shorter_log(patch):
+    patch.setattr(Ballot, "_continues", lambda self, broker, other: False)
+
+
+@mutation(Invariant.GOOD_REPLICAS_LEAD, elections.a_silent_replica_delays_the_last_leader_briefly_under_weak_settings)
+def no_wait_ends_by_itself(patch):
+    patch.setattr(_ballots.Ballots, "come_back", lambda self, wait: None)
