@@ -16,6 +16,7 @@ from odradek.log.records.record import BatchBuilder
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.http_client import basic_credentials
 from tests.support import commands, wire
+from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.schema_registries import mock_registry
 from tests.support.terminals import Output, running_command, terminal
@@ -213,6 +214,7 @@ class TestOutput:
             process.stdout.close()
             assert (process.wait(60), process.stderr.read()) == (0, b"")
 
+    @linux_only("/dev/full")
     def test_a_full_disk_is_reported_and_nothing_is_committed(self, cluster, minutes):
         group = wire.fresh_name("group")
         with open("/dev/full", "wb") as full, running(cluster, minutes[0], "-e", "-g", group, stdout=full) as process:

@@ -1,7 +1,8 @@
 """Imitates macOS in every Python process that has this folder on `PYTHONPATH`.
 
-It hides `/proc` and the calls that macOS lacks, and adds two that it has. Only this repository's code is told that the
-platform is "darwin", because the standard library and the installed wheels remain those of Linux.
+It hides `/proc`, `/dev/full`, packet socket pairs and the calls that macOS lacks, and adds two that it has. Only this
+repository's code is told that the platform is "darwin", because the standard library and the installed wheels remain
+those of Linux.
 """
 
 import errno
@@ -28,7 +29,7 @@ for _module, _names in _HIDDEN.items():
         vars(_module).pop(_name, None)
     _module.__all__ = [each for each in _module.__all__ if each in vars(_module)]
 
-_readlink, _fcntl = os.readlink, fcntl.fcntl
+_readlink, _fcntl, _socketpair = os.readlink, fcntl.fcntl, socket.socketpair
 fcntl.F_GETPATH, fcntl.F_FULLFSYNC = 50, 51
 
 
@@ -38,8 +39,14 @@ def _darwin_fcntl(fd, command, argument=0):
     return 0 if command == fcntl.F_FULLFSYNC else _fcntl(fd, command, argument)
 
 
+def _darwin_socketpair(family=None, type=socket.SOCK_STREAM, proto=0):
+    if type == socket.SOCK_SEQPACKET:
+        raise OSError(errno.EPROTONOSUPPORT, os.strerror(errno.EPROTONOSUPPORT))
+    return _socketpair(family, type, proto)
+
+
 def _hide_proc(path):
-    if isinstance(path, str | os.PathLike) and f"{path}/".startswith("/proc/"):
+    if isinstance(path, str | os.PathLike) and f"{path}/".startswith(("/proc/", "/dev/full/")):
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), str(path))
 
 
@@ -87,5 +94,6 @@ class _System(ModuleType):
 
 fcntl.fcntl, select.__getattr__ = _darwin_fcntl, _poll_for_others
 os.stat, os.readlink = _without_proc(os.stat), _without_proc(os.readlink)
+socket.socketpair = _darwin_socketpair
 sys.addaudithook(_audit)
 sys.__class__ = _System

@@ -14,6 +14,9 @@ def linux_only(reason):
     return pytest.mark.skipif(sys.platform != "linux", reason=f"Linux only: {reason}")
 
 
+NEEDS_CONVERSION_PROCESS = linux_only("brokers start the conversion process only there; it needs SEQPACKET sockets")
+
+
 def path_of(fd):
     """The path of an open file."""
     if hasattr(fcntl, "F_GETPATH"):

@@ -21,6 +21,7 @@ from odradek.log.records.record import Record
 from odradek.timer.clock import ManualClock, SystemClock
 from odradek.timer.worker import Worker, Workers
 from tests.support.batches import build_batch
+from tests.support.platforms import NEEDS_CONVERSION_PROCESS
 from tests.support.polling import eventually
 
 RECORDS = [Record(i, 1_700_000_000_000, b"k", bytes([i]) * 100) for i in range(100)]
@@ -75,6 +76,7 @@ def _expected(tmp_path: Path, data: bytes) -> bytes:
     return made.records
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_the_process_ends_when_it_has_been_idle(stepped: Stepped, tmp_path: Path) -> None:
     queue = stepped.queue
     assert queue.step() is None
@@ -88,6 +90,7 @@ def test_the_process_ends_when_it_has_been_idle(stepped: Stepped, tmp_path: Path
     assert queue.pid is None
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_little_is_not_worth_the_way(stepped: Stepped, tmp_path: Path) -> None:
     assert stepped.converted(_range(tmp_path, SMALL)) == _expected(tmp_path, SMALL)
     assert stepped.queue.pid is None
@@ -95,6 +98,7 @@ def test_little_is_not_worth_the_way(stepped: Stepped, tmp_path: Path) -> None:
     assert stepped.queue.pid is not None
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_the_worker_converts_until_another_process_works(
     stepped: Stepped, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -179,6 +183,7 @@ def test_without_a_queue_a_job_that_fails_is_told(caplog: pytest.LogCaptureFixtu
     assert "message format conversion for an old client failed" in caplog.text
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_what_the_process_may_not_do_the_worker_does(
     stepped: Stepped, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -213,6 +218,7 @@ def test_a_job_that_fails_is_told_and_the_next_is_done(
     assert stepped.converted(_range(tmp_path, SMALL)) == _expected(tmp_path, SMALL)
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_a_stop_ends_what_waits_for_the_process(tmp_path: Path) -> None:
     workers = Workers()
     queue = ConversionQueue(SystemClock(), workers)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import os
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -122,8 +123,9 @@ def test_a_file_that_cannot_be_written_to_is_complained_of_once(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     files = started(tmp_path)
-    full = Path("/dev/full").open("w", encoding="utf-8")  # noqa: SIM115  # the handler closes it
-    files._files["server.log"].stream = full
+    reader, writer = os.pipe()
+    os.close(reader)
+    files._files["server.log"].stream = os.fdopen(writer, "w", encoding="utf-8")  # the handler closes it
     for _ in range(3):
         logging.getLogger("broker.server").info("lost")
     files.stop()

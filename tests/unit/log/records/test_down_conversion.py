@@ -29,7 +29,7 @@ from odradek.log.records.old_formats import encode_message, iter_entries
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from tests.support.batches import build_batch, down_convert
 from tests.support.left_open import open_files
-from tests.support.platforms import linux_only
+from tests.support.platforms import NEEDS_CONVERSION_PROCESS
 
 NOW = 1_700_000_000_000
 
@@ -45,7 +45,7 @@ def process() -> Iterator[ConversionProcess]:
     process.close()
 
 
-@pytest.fixture(params=["here", "process"])
+@pytest.fixture(params=["here", pytest.param("process", marks=NEEDS_CONVERSION_PROCESS)])
 def convert(request: pytest.FixtureRequest, process: ConversionProcess) -> Convert:
     return convert_here if request.param == "here" else process.convert
 
@@ -145,7 +145,7 @@ def test_a_codec_of_today_ends_what_an_old_reader_gets(convert: Convert, source:
         convert(source(bytes(not_readable + readable)), 1, 30)
 
 
-@linux_only("the conversion process needs files in memory")
+@NEEDS_CONVERSION_PROCESS
 def test_damage_is_said_in_the_same_words(
     process: ConversionProcess, source: SourceOf, opened: Callable[[], int]
 ) -> None:
@@ -176,7 +176,7 @@ def hands_over_files(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("odradek.log.partition.conversion_process.SMALL_BYTES", 0)
 
 
-@linux_only("the conversion process needs files in memory")
+@NEEDS_CONVERSION_PROCESS
 def test_descriptors_are_few(
     process: ConversionProcess,
     source: SourceOf,
@@ -202,7 +202,7 @@ def test_descriptors_are_few(
     assert opened() == before + 2
 
 
-@linux_only("the conversion process needs files in memory")
+@NEEDS_CONVERSION_PROCESS
 def test_what_is_small_takes_no_descriptor(
     process: ConversionProcess, source: SourceOf, opened: Callable[[], int]
 ) -> None:
@@ -215,6 +215,7 @@ def test_what_is_small_takes_no_descriptor(
     assert opened() == before
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_what_the_process_may_not_do_is_no_fault_of_records(
     process: ConversionProcess, source: SourceOf, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -224,7 +225,7 @@ def test_what_the_process_may_not_do_is_no_fault_of_records(
         process.convert(source(MIXED), 1, 0)
 
 
-@linux_only("the conversion process needs files in memory")
+@NEEDS_CONVERSION_PROCESS
 def test_the_process_tells_what_it_may_not_do(source: SourceOf, monkeypatch: pytest.MonkeyPatch) -> None:
     def refused(*_: object) -> int:
         raise PermissionError(13, "Permission denied")
@@ -240,7 +241,7 @@ def test_the_process_tells_what_it_may_not_do(source: SourceOf, monkeypatch: pyt
     assert answer[_ANSWER.size :] == b"PermissionError\n[Errno 13] Permission denied"
 
 
-@linux_only("the conversion process needs files in memory")
+@NEEDS_CONVERSION_PROCESS
 def test_an_interrupt_while_it_starts(
     process: ConversionProcess, source: SourceOf, opened: Callable[[], int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -263,7 +264,7 @@ def test_an_interrupt_while_it_starts(
     assert opened() == 0
 
 
-@linux_only("the conversion process needs files in memory")
+@NEEDS_CONVERSION_PROCESS
 def test_nothing_is_left_behind(
     process: ConversionProcess, source: SourceOf, opened: Callable[[], int], hands_over_files: None
 ) -> None:
@@ -283,6 +284,7 @@ def test_nothing_is_left_behind(
     assert process.close() is None
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_a_killed_process_is_told_and_the_next_is_another(process: ConversionProcess, source: SourceOf) -> None:
     assert process.convert(source(MIXED), 1, 0) is not None
     pid = process.pid
@@ -295,6 +297,7 @@ def test_a_killed_process_is_told_and_the_next_is_another(process: ConversionPro
     assert process.pid not in (None, pid)
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_a_stuck_process_is_killed(
     process: ConversionProcess, source: SourceOf, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -308,7 +311,7 @@ def test_a_stuck_process_is_killed(
     assert not _is_there(pid)
 
 
-@linux_only("the conversion process needs files in memory")
+@NEEDS_CONVERSION_PROCESS
 def test_a_process_that_cannot_be_had(
     process: ConversionProcess, source: SourceOf, opened: Callable[[], int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -321,6 +324,7 @@ def test_a_process_that_cannot_be_had(
     assert opened() == 0
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_it_ends_with_the_broker(process: ConversionProcess, source: SourceOf) -> None:
     """And by nothing that tells all processes of a service to end."""
     assert process.convert(source(MIXED), 1, 0) is not None  # so it has said that it does not want the signal

@@ -13,6 +13,9 @@ from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import encode_message, encode_wrapper
 from odradek.log.records.record import Record
 from odradek.log.records.validation import AppendOrigin, UpConverted, ValidatedRecords, validate_for_leader
+from tests.support.platforms import NEEDS_CONVERSION_PROCESS
+
+pytestmark = NEEDS_CONVERSION_PROCESS
 
 NOW = 1_700_000_000_000
 RECORDS = [Record(at, NOW - at % 7, None, bytes([at]) * at) for at in range(50)]
