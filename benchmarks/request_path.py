@@ -124,6 +124,8 @@ class DrivenConnection:
         writer.resume = self._reader.resume
         self._table = table
         self.broker = broker
+        for directory in broker.replica_manager.disks.directories:
+            directory.readers.add(threading.get_ident())  # so that a read of old records is in the figure
         self._client, self._connection = self.connect()
 
     def connect(self) -> tuple[socket.socket, ServerConnection]:

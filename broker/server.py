@@ -52,6 +52,7 @@ from odradek.broker.logging.request_log import request_log
 from odradek.broker.metrics import TICK_MS, MetricsRegistry
 from odradek.broker.registration import broker_id_on_disk
 from odradek.broker.replication._replica.last_run import Stop, resume
+from odradek.broker.replication._stalls import is_counted_on
 from odradek.broker.replication.log_dirs.failure_queue import LogDirFailures
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
@@ -184,7 +185,7 @@ class BrokerServer:
         started.add("background scheduler", scheduler.shutdown)
 
         context.start_gate.close(scheduler)
-        watch_disks(context, self.dispatcher, self.socket_server, self.health)
+        watch_disks(context, scheduler, self.dispatcher, self.socket_server, self.health)
         self.socket_server.start()
         started.add("socket server", self.socket_server.shutdown)
         of_zookeeper = self.watchdog.progress
@@ -278,7 +279,9 @@ class BrokerServer:
             start_tiering(self.context, self.context.tiering, self.scheduler, self._parts, self.health)
 
     def _recover_logs(self) -> None:
-        self.log_dir_failures = LogDirFailures(self._handle_log_dir_failure, self.clock, self.context.workers)
+        self.log_dir_failures = LogDirFailures(
+            self._handle_log_dir_failure, self.clock, self.context.workers, self._remind_controller
+        )
         self.log_manager, recover = make_log_manager(self.context, self.scheduler, self.log_dir_failures.on_failure)
         self.deletion_check = check_deletions(self.context, self.scheduler, self.log_manager, self._parts)
         recover()
@@ -387,8 +390,7 @@ class BrokerServer:
             return WATCH_MS
         if not self._started and hasattr(self, "session") and not self.session.is_connected:
             self.session.close()  # or the start would wait for as long as ZooKeeper is unreachable
-        self.watchdog._has_stalled_disk = hasattr(self, "log_manager") and bool(self.log_manager.env.disks.stalled)
-        if self.watchdog.is_stop_overdue():
+        if self.watchdog.is_stop_overdue(hasattr(self, "log_manager") and self.log_manager.env.disks.has_hung_call):
             logger.critical("exiting without a clean shutdown: a stuck thread keeps the broker from stopping")
             _halt()
         return WATCH_MS
@@ -412,6 +414,10 @@ class BrokerServer:
             logger.critical("all log directories have failed; halting")
             _halt()
         self.zk.propagate_log_dir_failure(self.config.broker_id)
+
+    def _remind_controller(self) -> None:
+        if is_counted_on(self.replica_manager.partitions, self.context.metadata_cache):
+            self.zk.propagate_log_dir_failure(self.config.broker_id)
 
 
 def _halt() -> None:

@@ -37,7 +37,6 @@ class Watchdog:
         self._previous: Mapping[str, object] = {}
         self._unchanged_ms: dict[str, int] = {}
         self._stopping_ms = 0
-        self._has_stalled_disk = False
 
     def check(self) -> None:
         current = self.progress()
@@ -54,12 +53,12 @@ class Watchdog:
         elif before and not self.stuck:
             logger.info("no monitored thread is stuck any more")
 
-    def is_stop_overdue(self) -> bool:
+    def is_stop_overdue(self, has_hung_disk: bool = False) -> bool:
         """Called after each check once a stop was requested: whether the stop has used up its grace period.
 
-        That begins when a thread is found stuck or a disk stalled, and continues even if the stop has since gone on.
+        That begins when a thread is found stuck or a disk hung, and continues even if the stop has since gone on.
         """
-        if self.stuck or self._has_stalled_disk or self._stopping_ms:
+        if self.stuck or has_hung_disk or self._stopping_ms:
             self._stopping_ms += WATCH_MS
         return self._stopping_ms > STOP_GRACE_MS
 

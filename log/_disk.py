@@ -9,7 +9,8 @@ import errno
 import os
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from typing import Any, TypeVar
 
 if sys.platform != "win32":  # the modules that use this one must be importable there
@@ -17,11 +18,29 @@ if sys.platform != "win32":  # the modules that use this one must be importable 
 
 _NOT_OFFERED = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
 _PATH_BYTES = 1024
+_SCRATCH = memoryview(bytearray(256 << 10))
+"""Lock-free: nobody looks at what is read into it."""
 
 T = TypeVar("T")
 
 CALLS: dict[object, tuple[object, Any, int]] = {}
 """The function, file and thread of each watched call of this process. Lock-free: each is stored and deleted once."""
+AWAITED: set[int] = set()
+"""The threads whose calls a client or a follower waits for. Lock-free: each adds and discards itself."""
+
+Block = Callable[[Collection[int | None]], None]
+"""Takes the threads of an event loop or handler pool that are stuck now, and keeps further requests away from the
+log directory that they wait for. That lasts until the next check."""
+
+
+@contextmanager
+def awaited() -> Iterator[None]:
+    """The calling thread works for a client or a follower. No other call can stall a log directory."""
+    AWAITED.add(me := threading.get_ident())
+    try:
+        yield
+    finally:
+        AWAITED.discard(me)
 
 
 def watched(function: Callable[..., T], file: Any, *arguments: Any) -> T:
@@ -41,6 +60,13 @@ def watched_close(fd: int) -> None:
         os.close(fd)
 
     watched(close, path_of(fd))
+
+
+def read_through(fd: int, position: int, size: int) -> None:
+    """Pull a range of a file into the page cache. Raises OSError."""
+    end = position + size
+    while position < end and (count := watched(os.preadv, fd, [_SCRATCH[: end - position]], position)):
+        position += count
 
 
 def path_of(file: Any) -> str:

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
-from odradek.timer._relief import Hold, Spares
+from odradek.timer._spares import Spares
 from odradek.timer.clock import SystemClock
 from odradek.timer.worker import Worker, Workers
 
@@ -53,6 +53,11 @@ class ThreadExecutor:
         self._places: set[object] = set()
         self._queue: queue.SimpleQueue[Work | None] = queue.SimpleQueue()
 
+    def allow_spares(self) -> None:
+        """Its work need not run in order, so more threads may join those that are stuck."""
+        if self._workers is not None:
+            self._workers.crews[self] = self._relieve
+
     def submit(self, work: Work, /) -> None:
         with self._lock:
             if self._closed:
@@ -75,21 +80,14 @@ class ThreadExecutor:
     def is_closed(self) -> bool:
         return self._closed
 
-    def _allow_spares(self) -> None:
-        """Its work need not run in order, so more threads may join those that are stuck behind a disk."""
-        if self._workers is not None:
-            self._workers._crews[self] = self._relieve
-
-    def _relieve(self, hold: Hold | None) -> None:
-        spares, is_slow = self._spares, hold is not None
+    def _relieve(self, is_slow: bool) -> None:
+        spares = self._spares
         has_waiting = is_slow and not self._queue.empty()
         needed = spares.needed(self._limit, is_slow=is_slow, has_waiting=has_waiting)
         earlier, self._places = self._places, self._places_now() if has_waiting else set()
         # Long work is not stuck, and more threads for it would take the interpreter from those that serve requests.
         if needed == spares.count or len(self._places - earlier) >= self._limit:
             return
-        if hold is not None and spares.count:
-            hold([thread.thread_id for thread in self._threads[:]])
         with self._lock:
             spares.count = needed
             self._adjust()
@@ -111,7 +109,7 @@ class ThreadExecutor:
 
     def shutdown(self, timeout_ms: float) -> bool:
         if self._workers is not None:
-            self._workers._crews.pop(self, None)
+            self._workers.crews.pop(self, None)
         with self._lock:
             if not self._closed:
                 self._closed = True

@@ -159,7 +159,7 @@ class BackgroundScheduler(_WheelScheduler):
         timer = self._timer
         assert timer is not None
         if self._threads > 1:  # one thread promises an order
-            self._pool._allow_spares()
+            self._pool.allow_spares()
         self._driver = Worker(f"{self._name}-timer", lambda: _drive(timer), self.clock, workers=self._workers)
         self._driver.start()
 

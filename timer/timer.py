@@ -98,7 +98,7 @@ class SystemTimer:
         self._monotonic_ms = clock.monotonic_ms
         if executor is None:
             executor = own = ThreadExecutor(f"executor-{name}", 1, workers)
-            own._allow_spares()
+            own.allow_spares()
         self._executor = executor
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)

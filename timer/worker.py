@@ -13,7 +13,6 @@ import threading
 from collections.abc import Callable, Iterator
 from enum import Enum
 
-from odradek.timer._relief import Crew, Hold
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 
@@ -228,7 +227,7 @@ class Workers:
         self._metrics = metrics
         self._lock = threading.Lock()
         self._workers: dict[int, Worker] = {}
-        self._crews: dict[object, Crew] = {}  # lock-free: single stores, and a copy to go through
+        self.crews: dict[object, Callable[[bool], None]] = {}  # lock-free: single stores, and a copy to go through
         metrics.gauge(GROUP, TYPE, "WorkerCount", lambda: float(len(self._workers)))
         metrics.gauge(GROUP, TYPE, "DeadWorkerCount", lambda: float(len(self.dead())))
         metrics.gauge(GROUP, TYPE, "FailingWorkerCount", lambda: float(len(self.failing())))
@@ -246,10 +245,10 @@ class Workers:
         """Those whose last step failed; `last_error` says with what."""
         return [worker for worker in self if worker.failures_in_a_row]
 
-    def relieve(self, hold: Hold | None) -> None:
-        """The `Crew` of all executors that may have spare threads."""
-        for crew in self._crews.copy().values():
-            crew(hold)
+    def relieve(self, hold: object) -> None:
+        """Executors that allow spare threads get them if they are stuck, and give them back when `hold` is None."""
+        for crew in self.crews.copy().values():
+            crew(hold is not None)
 
     def add(self, worker: Worker) -> None:
         with self._lock:

@@ -16,6 +16,7 @@ from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.task_metrics import TaskMetrics
+from odradek.broker.replication._availability import is_free
 from odradek.broker.replication._completeness import StoreWait
 from odradek.broker.replication.partition import Partition
 from odradek.log._remote.intent import load_intent
@@ -72,7 +73,7 @@ def _has_left_store(log: PartitionLog) -> bool:
 
 def _hangs(log: PartitionLog) -> bool:
     """The jobs of such a directory would take all threads of a pool, one after another."""
-    return not log.env.disks.responds(log.parent_dir)
+    return not log.env.disks[log.parent_dir].responds
 
 
 class PartitionJobs:
@@ -108,7 +109,7 @@ class PartitionJobs:
                 since_ms = max(since_ms, self._shared.looks.answered_ms)
             is_late = partition.environment.clock.monotonic_ms() - since_ms >= BRIEF_WAIT_MS
             has_left = _has_left_store(leadership.log)
-            if (has_left or is_late) and partition._is_free():
+            if (has_left or is_late) and is_free(partition):
                 self._end_wait(leadership, StoreWait.UNTIL_COMPARED if has_left else StoreWait.BRIEF)
         if self.leadership is not before or is_tiered != self._is_tiered:
             self._is_tiered = is_tiered

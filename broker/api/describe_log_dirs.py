@@ -17,7 +17,7 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log._disk import watched
-from odradek.log._stalls import DiskWatch
+from odradek.log._watch import DiskWatch
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
@@ -107,7 +107,7 @@ def _space(disks: DiskWatch, path: str) -> DescribeLogDirsResult:
     """A directory that hangs has REQUEST_TIMED_OUT."""
     found: list[os.statvfs_result] = []
     try:
-        if not (disks.responds(path) and disks.attempt(path, lambda: found.append(watched(os.statvfs, path)), ())):
+        if not (disks[path].responds and disks[path].attempt(lambda: found.append(watched(os.statvfs, path)))):
             return _failed(path, ErrorCode.REQUEST_TIMED_OUT)
     except OSError:
         return _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)

@@ -63,7 +63,7 @@ def _producers(call: Call[DescribeProducersRequest], topic: str, partition: int)
     known = broker.metadata_cache.contains(topic, partition)
     if broker.replica_manager.partitions.get(tp) is None:
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER if known else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    log = broker.replica_manager.partitions._usable(tp).log
+    log = broker.replica_manager.partitions.admitted(tp).log
     if log is None:
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR)
     return [

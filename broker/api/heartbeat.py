@@ -22,7 +22,7 @@ def handle(call: Call[HeartbeatRequest]) -> HeartbeatResponse:
     require_static_members(call, request.group_instance_id)
     require_group(call, Operation.READ, request.group_id)
     group = _busy_group(call.broker, request.group_id)
-    if isinstance(group, ClassicGroup) and not call.broker.replica_manager._disks.is_free(group.lock):
+    if isinstance(group, ClassicGroup) and not call.broker.replica_manager.disks.is_free(group.lock):
         # A write of the group hangs with its lock. The session's timer needs the lock too, and will find this.
         if (member := group.members.get(request.member_id)) is None:
             return HeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)

@@ -119,7 +119,7 @@ def _answer(
             raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
         if version == 0:
             answer.old_style_offsets = partition_reads.legacy_offsets(
-                partitions._usable(tp),
+                partitions.admitted(tp),
                 asked.timestamp,
                 asked.max_num_offsets,
                 request.replica_id == CONSUMER_REPLICA_ID,
@@ -132,7 +132,7 @@ def _answer(
         elif request.isolation_level == 1:
             isolation = FetchIsolation.TXN_COMMITTED
         found = partition_reads.offset_for_timestamp(
-            partitions._usable(tp), asked.timestamp, isolation, asked.current_leader_epoch, request.replica_id,
+            partitions.admitted(tp), asked.timestamp, isolation, asked.current_leader_epoch, request.replica_id,
             may_block,
         )  # fmt: skip
     except Exception as error:

@@ -57,7 +57,7 @@ def handle(call: Call[OffsetForLeaderEpochRequest]) -> OffsetForLeaderEpochRespo
                 answer.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
             else:
                 try:
-                    partition = partitions._usable(tp)
+                    partition = partitions.admitted(tp)
                     found = epoch_end_offset(
                         partition, asked.current_leader_epoch, asked.leader_epoch, require_leader=True
                     )

@@ -5,35 +5,53 @@ from __future__ import annotations
 from functools import partial
 
 from odradek.broker.http.health import Health
+from odradek.broker.replication._stalls import StalledReplicas
 from odradek.broker.requests._stall_gate import StallGate
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
-from odradek.log._stalls import DiskWatch
+from odradek.log._directory import HUNG_MS, Directory
+from odradek.log._watch import DiskWatch
 from odradek.network.server.socket_server import SocketServer
+from odradek.timer.scheduler import Scheduler
 
 
-def watch_disks(context: BrokerContext, dispatcher: Dispatcher, server: SocketServer, health: Health) -> None:
+def watch_disks(
+    context: BrokerContext, scheduler: Scheduler, dispatcher: Dispatcher, server: SocketServer, health: Health
+) -> None:
     """Call before the server starts. The log manager stops the watch."""
-    logs, metrics = context.replica_manager.log_manager, context.metrics
-    disks, gate = logs.env.disks, StallGate(context)
-    metrics.gauge("kafka.log", "LogManager", "StalledLogDirectoryCount", lambda: len(disks.stalled))
-    metrics.gauge("kafka.log", "LogManager", "RequestsWaitingForLogDirectory", gate.__len__)
-    for path in logs.log_dirs:
-        metrics.gauge("kafka.log", "LogManager", "SlowestCallMs", partial(_slow_ms, disks, path), logDirectory=path)
+    manager, gauge = context.replica_manager, partial(context.metrics.gauge, "kafka.log", "LogManager")
+    disks, gate = manager.disks, StallGate(context)
+    gauge("StalledLogDirectoryCount", lambda: sum(each.state.is_stalled for each in disks.directories))
+    gauge("RequestsWaitingForLogDirectory", gate.__len__)
+    for path in manager.log_manager.log_dirs:
+        gauge("SlowestCallMs", partial(_slow_ms, disks[path]), logDirectory=path)
     timeout_ms = context.config.get_int("odradek.disk.stall.timeout.ms")
     if timeout_ms < 0:
         return
-    disks.watch(logs.live_log_dirs, timeout_ms)
+    stalled = StalledReplicas(
+        manager.partitions, context.metadata_cache, manager.delayed, scheduler, context.clock, manager.heard_reporter
+    )
+    disks.watch(manager.log_manager.live_log_dirs, timeout_ms, context.workers)
     disks.crews += [server.relieve, context.workers.relieve]
-    disks.listeners += [context.replica_manager._stalled.on_check, gate.on_check]
-    dispatcher._disks, dispatcher._stall_gate = disks, gate
-    health.add_warning("slow log directories", partial(_held, disks))
+    disks.listeners += [stalled.on_check, gate.on_check, partial(_release_brokers, disks, server)]
+    dispatcher.stall_gate = gate
+    health.add_warning("slow log directories", partial(_blocked, disks))
     disks.start()
 
 
-def _slow_ms(disks: DiskWatch, path: str) -> float:
-    return disks.slow.get(path, 0)
+def _release_brokers(disks: DiskWatch, server: SocketServer) -> None:
+    """Before a stall, a broker loses its connection only for the sake of other directories; a follower, for a read."""
+    states = [each.state for each in disks.directories]
+    if any(each.is_stalled or (disks.has_several and each.hung_reads) for each in states):
+        server.release_brokers(followers=True)
+    elif disks.has_several and any(each.waited_ms >= HUNG_MS for each in states):
+        server.release_brokers(followers=False)
 
 
-def _held(disks: DiskWatch) -> str | None:
-    return "; ".join(f"{path}: {disks.describe(path)}" for path in sorted(disks.held - disks.stalled)) or None
+def _slow_ms(directory: Directory) -> float:
+    return directory.state.slow_ms
+
+
+def _blocked(disks: DiskWatch) -> str | None:
+    states = ((each.path, each.state) for each in disks.directories)
+    return "; ".join(f"{path}: {it.slowest}" for path, it in states if it.is_blocked and not it.is_stalled) or None

@@ -56,16 +56,15 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
             deletes_topics=broker.config.get_bool("delete.topic.enable"),
         ),
     )
-    held_in = broker.replica_manager.partitions._held_in
-    coordinator._is_held = lambda partition: held_in(TopicPartition(OFFSETS_TOPIC, partition)) is not None
+    obstacle = broker.replica_manager.partitions.availability.obstacle
+    coordinator._is_held = lambda partition: obstacle(TopicPartition(OFFSETS_TOPIC, partition)) is not None
     coordinator.admin._is_stuck = partial(_is_stuck, broker, coordinator)
     coordinator.startup()
     return coordinator
 
 
 def _is_stuck(broker: BrokerContext, coordinator: GroupCoordinator, group: Group) -> bool:
-    """A held directory spares the wait for each lock, of which one write may keep many."""
-    disks = broker.replica_manager._disks
-    if disks.is_holding and coordinator._is_held(coordinator.partition_for(group.group_id)):
+    """A blocked directory spares the wait for each lock, of which one write may keep many."""
+    if coordinator._is_held(coordinator.partition_for(group.group_id)):
         return True
-    return not disks.is_free(group.lock)
+    return not broker.replica_manager.disks.is_free(group.lock)

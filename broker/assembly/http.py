@@ -102,7 +102,9 @@ def log_dirs_check(manager: LogManager) -> Check:
     def check() -> str | None:
         offline, disks = manager.offline_log_dirs, manager.env.disks
         problems = [f"offline: {', '.join(offline)}"] if offline else []
-        problems += [f"stalled: {path}: {disks.describe(path)}" for path in sorted(disks.stalled)]
+        problems += [
+            f"stalled: {each.path}: {each.state.slowest}" for each in disks.directories if each.state.is_stalled
+        ]
         return "; ".join(problems) or None
 
     return check

@@ -101,9 +101,9 @@ def _for_served_versions(
 ) -> Sequence[Request]:
     """Call a group handler with the requests whose version is served. The dispatcher refuses the others.
 
-    While a log directory is held, the dispatcher gets all but fetches, and knows which of them must wait.
+    While a log directory is blocked, the dispatcher gets all but fetches, and knows which of them must wait.
     """
-    if broker.replica_manager._disks.is_holding and key != ApiKey.FETCH:
+    if broker.replica_manager.disks.is_blocking and key != ApiKey.FETCH:
         return requests
     lowest, highest = broker.served_versions.get(key, (0, -1))
     for request in requests:

@@ -74,7 +74,7 @@ class ShareState:
         )
         partitions = broker.replica_manager.partitions
         self.coordinator._is_held = lambda number: (
-            partitions._disks.is_holding and partitions._held_in(TopicPartition(SHARE_TOPIC, number)) is not None
+            partitions.availability.obstacle(TopicPartition(SHARE_TOPIC, number)) is not None
         )
         self.persister = RoutingPersister(
             local_broker_id(broker),

@@ -140,7 +140,7 @@ class Transactions:
             workers=broker.workers,
             metrics=broker.metrics,
         )
-        markers._has_several_disks = lambda: broker.replica_manager._disks.has_several
+        markers._has_several_disks = lambda: broker.replica_manager.disks.has_several
         self.coordinator = TransactionCoordinator(
             store,
             markers,

@@ -24,11 +24,11 @@ def holding_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> 
     A damaged log counts as not compacted, since its repair may bring older values back.
     """
     log = logs.get_log(tp)
-    if log is None or not logs.env.disks.responds(log.parent_dir):
+    if log is None or not logs.env.disks[log.parent_dir].responds:
         return Holding(is_readable=False)
     damage = [Offsets(start=each.first_offset, end=each.last_offset + 1) for each in damage_of(log)]
     clean_offset = -1 if logs.cleaner is None else log.log_start_offset
-    if logs.cleaner is not None and log.config.compact and not damage and partitions._held_in(tp) is None:
+    if logs.cleaner is not None and log.config.compact and not damage and partitions.availability.obstacle(tp) is None:
         clean_offset = max(clean_offset, logs.first_dirty_offset(log))
     return Holding(clean_offset=clean_offset, damage=damage)
 

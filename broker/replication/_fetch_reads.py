@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Sequence
-from itertools import repeat
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from itertools import islice, repeat
 from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.broker.replication import partition_reads
+from odradek.broker.replication._availability import Busy
+from odradek.broker.replication._cold_reads import ColdRead, Results
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchEntry, FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.partition.fetch_data import FetchIsolation
@@ -48,7 +51,8 @@ def read_entries(
     is_progress: bool,
     read_before: int,
     earlier: Iterable[LogReadResult | None] | None,
-) -> list[tuple[TopicPartition, LogReadResult]]:
+    defers: bool,
+) -> Results:
     """See `ReplicaManager.read_from_log`.
 
     Operations that a follower's progress completes are checked at the end, so that each finds all partitions done.
@@ -58,16 +62,14 @@ def read_entries(
     limit = params.max_bytes - read_before if params.max_bytes > read_before else 0
     min_one_message = not params.hard_max_bytes and not read_before
     slots, reader, sees_end = manager.partitions.slots, params.reader, params.isolation is _LOG_END
-    if client is None:
-        selector = None
-    if earlier is None or selector is not None:  # its choice depends on more than a result's basis
+    if earlier is None or (selector is not None and client is not None):  # its choice depends on more than a basis
         earlier = _NO_RESULTS
-    results = []
+    results: Results = []
     moved: list[TopicPartition] = []
-    disks = manager.partitions._disks
+    disks = manager.partitions.availability.disks
     for (tp, data), result in zip(entries, earlier):  # noqa: B905
-        if disks.is_holding and manager.partitions._held_in(tp) is not None:
-            results.append((tp, _held(manager.partitions, tp, params, data)))
+        if disks.is_blocking and manager.partitions.availability.obstacle(tp) is not None:
+            results.append((tp, _not_yet(manager.partitions, tp, params, data)))
             continue
         partition = slots.get(tp)
         # A look without the lock: a change that it misses counts as made after the read.
@@ -89,16 +91,20 @@ def read_entries(
                 partition = manager.partitions.get_or_raise(tp)
             if data.topic_id != partition.topic_id and ZERO_UUID not in (data.topic_id, partition.topic_id):
                 raise ApiError(ErrorCode.INCONSISTENT_TOPIC_ID)
+            may_be_cold = defers and (is_progress or result is None or result.basis is None)  # else it has waited
             result = None if selector is None or client is None else selector.preferred_replica(partition, client, data)
             if result is None:
                 max_bytes = data.max_bytes if data.max_bytes < limit else limit
                 result = partition_reads.read_records(
-                    partition, params, data, max_bytes, min_one_message, now, is_progress, moved
+                    partition, params, data, max_bytes, min_one_message, now, is_progress, moved, may_be_cold
                 )
+        except ColdRead as cold:
+            _check_moved(manager, moved)
+            cold.results = results
+            cold.read_rest = _rest(manager, selector, params, entries, is_progress, read_before, earlier, results)
+            raise
         except Exception as error:
-            result = _failure(manager, tp, error)
-            if is_follower and result.error is ErrorCode.OFFSET_OUT_OF_RANGE and type(partition) is Partition:
-                result.log_start_offset = partition_reads._start_for_lagging(partition, data)
+            result = _failure(manager, tp, params, data, error)
         size = result.size
         if size:
             if is_follower and manager.traffic.holds_back(params, tp):
@@ -108,32 +114,70 @@ def read_entries(
                 limit = limit - size if limit > size else 0
         results.append((tp, result))
     manager.metrics.partitions_read(entries)
+    if moved:
+        _check_moved(manager, moved)
+    return results
+
+
+def _rest(
+    manager: Replicas,
+    selector: ReplicaSelector | None,
+    params: FetchParams,
+    entries: Sequence[FetchEntry],
+    is_progress: bool,
+    read_before: int,
+    earlier: Iterable[LogReadResult | None],
+    results: Results,
+) -> Callable[[], Results]:
+    """The pass over the entries that follow those of `results`."""
+    done, size = len(results), read_before + sum(result.size for _, result in results)
+    manager.metrics.partitions_read(entries[:done])
+    rest = list(islice(earlier, done, len(entries)))
+    return partial(read_entries, manager, selector, params, entries[done:], is_progress, size, rest, True)
+
+
+def _check_moved(manager: Replicas, moved: list[TopicPartition]) -> None:
     for tp in moved:
         try:
             manager.delayed.check_all(tp)
         except Exception:
             logger.exception("checking the operations that wait for %s failed", tp)
-    return results
 
 
-def _held(partitions: Partitions, tp: TopicPartition, params: FetchParams, data: FetchPartitionData) -> LogReadResult:
-    """For a partition whose directory does not respond, without its lock: a consumer finds no records yet.
+def _not_yet(
+    partitions: Partitions, tp: TopicPartition, params: FetchParams, data: FetchPartitionData
+) -> LogReadResult:
+    """For a partition whose directory does not respond, without its lock: the fetch finds no records yet.
 
-    A follower gets an error and asks again: it would take the high watermark for a sign that its log is the leader's.
+    A follower takes a high watermark for a sign that its log is the leader's. Unless that is plain, it gets an error.
     """
     partition = partitions.get(tp)
     log = None if partition is None else partition.leader_log()
-    if log is None or params.replica_id >= 0 or partitions._disks.late_in(tp) is not None:
+    if partition is None or log is None or log.has_failed or log.env.disks.late_in(tp) is not None:
         return LogReadResult(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    place = LogOffsetMetadata(data.fetch_offset)
-    return LogReadResult(ErrorCode.NONE, None, place, log.high_watermark, log.last_stable_offset, log.log_start_offset)
+    start = log.log_start_offset
+    if params.replica_id >= 0:
+        is_current = (data.current_leader_epoch, data.topic_id) == (partition.leader_epoch, partition.topic_id)
+        is_plain = data.last_fetched_epoch == log.latest_epoch and start <= data.fetch_offset <= log.log_end_offset
+        if not (is_current and is_plain and params.replica_id in partition.isr_state.isr):
+            return LogReadResult(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        start = log.recorded_start
+    # The end of a block wakes the fetch. Otherwise it has no place to watch, and waits as long as it may.
+    place = None if partitions.availability.obstacle(tp) is None else LogOffsetMetadata(data.fetch_offset)
+    return LogReadResult(ErrorCode.NONE, None, place, log.high_watermark, log.last_stable_offset, start)
 
 
-def _failure(manager: Replicas, tp: TopicPartition, error: Exception) -> LogReadResult:
+def _failure(
+    manager: Replicas, tp: TopicPartition, params: FetchParams, data: FetchPartitionData, error: Exception
+) -> LogReadResult:
+    if isinstance(error, Busy):
+        return _not_yet(manager.partitions, tp, params, data)
     code, _ = error_of(error)
     if code is ErrorCode.UNKNOWN_SERVER_ERROR and not isinstance(error, ApiError):  # not a client's mistake
         logger.error("reading %s failed", tp, exc_info=error)
     if code in (ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.KAFKA_STORAGE_ERROR):
         manager.metrics.topic(tp.topic).failed_fetch.mark()
         manager.metrics.all_topics.failed_fetch.mark()
+    if params.replica_id >= 0 and code is ErrorCode.OFFSET_OUT_OF_RANGE and (partition := manager.partitions.get(tp)):
+        return LogReadResult(code, log_start_offset=partition_reads.start_for_lagging(partition, data))
     return LogReadResult(code)

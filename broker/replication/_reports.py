@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 
+from odradek.broker.replication._availability import is_free, when_free
 from odradek.broker.replication.isr.alter_partition import Channel
 from odradek.broker.replication.partition import Partition
 from odradek.log.errors import StorageError
@@ -139,10 +140,10 @@ class Reporter:
     ) -> AlterPartitionRequest:
         epoch, free = self._broker_epoch(), []
         for partition in due:
-            if partition._is_free():
+            if is_free(partition):
                 free.append((partition, partition.leader_epoch))
             else:  # the channel must stay free for the resignation
-                partition._when_free(partial(self.report, partition))
+                when_free(partition, partial(self.report, partition))
         reports = Reports(broker_epoch=epoch)
         for each in (*made, reports_of(epoch, free)):
             if each.broker_epoch == epoch:

@@ -1,7 +1,8 @@
 """LeaderAndIsr and StopReplica: the controller tells this broker which partitions it leads, follows or drops.
 
 A request is applied under the replica state change lock, one log directory after the other, each by its own thread. The
-response does not wait for one that hangs: its partitions report no error, and serve nobody until it has caught up.
+response does not wait for one that hangs: its partitions report no error unless it has failed, and serve nobody
+until it has caught up.
 
 Order within a directory: sort the partitions by what must be done, all leaders, then all followers, then fetchers,
 then the coordinators' hooks. An error of one partition, whatever its kind, is that partition's result and does not
@@ -123,10 +124,13 @@ class RoleChanges:
             for directory, states in self._by_directory(told).items():
                 part = _Part(states, takes_reports, Reports(broker_epoch=request.broker_epoch))
                 work, keys = partial(self._apply, part, on_leadership_change), [tp for _, tp, _ in states]
-                if manager._disks.attempt(directory, work, keys, partial(self._finish_late, part)):
+                if manager.disks[directory].attempt(work, keys, partial(self._finish_late, part)):
                     applied.append(part)
                 else:
-                    manager.partitions._resign(tp for _, tp, state in states if state.leader != manager.broker_id)
+                    errors.update(dict.fromkeys((each[:2] for each in states), self._late_result(directory)))
+                    manager.partitions.availability.resign(
+                        tp for _, tp, state in states if state.leader != manager.broker_id
+                    )
         for part in applied:
             self._finish(part)
             errors.update(part.errors)
@@ -135,6 +139,11 @@ class RoleChanges:
         if takes_reports:
             response.unknown_tags = tags_of(reports)
         return response
+
+    def _late_result(self, directory: str) -> ErrorCode:
+        """Of the partitions whose directory has yet to apply the request."""
+        has_failed = directory in self._manager.log_manager.offline_log_dirs
+        return ErrorCode.KAFKA_STORAGE_ERROR if has_failed else ErrorCode.NONE
 
     def _by_directory(self, told: list[_Told]) -> dict[str, list[_Told]]:
         """By the directory that has each log, or is to get it."""
@@ -369,10 +378,11 @@ class RoleChanges:
             for directory, states in by_directory.items():
                 found: dict[TopicPartition, ErrorCode] = {}
                 keys = [tp for tp, _, _ in states]
-                if manager._disks.attempt(directory, partial(self._stop_all, states, found, on_stopped), keys):
+                if manager.disks[directory].attempt(partial(self._stop_all, states, found, on_stopped), keys):
                     errors.update(found)
                 else:
-                    manager.partitions._resign(keys)
+                    errors.update(dict.fromkeys(keys, self._late_result(directory)))
+                    manager.partitions.availability.resign(keys)
             return StopReplicaResponse(
                 error_code=ErrorCode.NONE,
                 partition_errors=[

@@ -49,6 +49,7 @@ class LeaderAppender:
         self, partitions: Partitions, delayed: DelayedOperations, metrics: ReplicaMetrics, action_queue: ActionQueue
     ) -> None:
         self._partitions = partitions
+        self.availability = partitions.availability
         self._delayed = delayed
         self._metrics = metrics
         self._action_queue = action_queue
@@ -83,7 +84,7 @@ class LeaderAppender:
 
         `is_given_up` is asked after a disk has been slow; if so, the remaining partitions are not written.
         """
-        disks = self._partitions._disks
+        disks = self.availability.disks
         slow_checks = disks.slow_checks
         sent: dict[TopicPartition, dict[int, Any]] = {}
         for number, write in enumerate(writes):
@@ -130,8 +131,8 @@ class LeaderAppender:
         """Append checked batches. Returns whether those that were written are replicated already."""
         try:
             partition = partition or self._partitions.get_or_raise(tp)
-            if self._partitions._disks.is_holding:
-                self._partitions._refuse_held(tp, run.origin)
+            if self.availability.disks.is_blocking:
+                self.availability.admit(tp, run.origin)
             moved = partition._append_run(run)
             is_replicated = moved and partition.has_enough_replicas(run.end_offset) == _REPLICATED
         except Exception as error:

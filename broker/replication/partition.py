@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
@@ -48,7 +48,6 @@ class Partition:
         "_completeness",
         "_is_withheld",
         "_key",
-        "_resigned_at",
         "acknowledged",
         "adding_replicas",
         "assignment",
@@ -89,8 +88,6 @@ class Partition:
         self.remote_replicas: dict[int, RemoteReplica] = {}
         self._completeness = Completeness()
         self.acknowledged = Acknowledged()
-        self._resigned_at = 0
-        """The number of its last resignation; see `Partitions._resign`. Set without the lock."""
         self._is_withheld = False  # a leader that refuses requests, because the remote store may be ahead of it
 
     # ------------------------------------------------------------------ facts about it
@@ -143,19 +140,6 @@ class Partition:
         if self.log is None or self._is_withheld or (require_leader and not self.is_leader):
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return self.log
-
-    def _is_free(self) -> bool:
-        """Wait for its locks; False if a call that a disk does not answer keeps one."""
-        log = self.log
-        return log is None or log.env.disks.is_free(self.lock, log.lock)
-
-    def _when_free(self, work: Callable[[], None]) -> None:
-        """For threads that serve all log directories: do `work` here, or elsewhere once the disk has answered."""
-        log = self.log
-        if log is None:
-            work()
-        else:
-            log.env.disks.when_free(work, self.lock, log.lock)
 
     # ------------------------------------------------------------------ role changes
 

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from contextlib import suppress
 
+from odradek.broker.replication._availability import lock_for_read
+from odradek.broker.replication._cold_reads import read_cold
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
 from odradek.broker.replication.isr.changes import update_follower
 from odradek.broker.replication.partition import NO_EPOCH, Partition
@@ -20,7 +22,7 @@ from odradek.broker.replication.results import (
     LogReadResult,
 )
 from odradek.log.errors import OffsetMovedError, StorageError
-from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.fetch_data import FetchDataInfo, FetchIsolation
 from odradek.log.partition.offset_lookup import (
     EARLIEST_LOCAL_TIMESTAMP,
     EARLIEST_PENDING_UPLOAD_TIMESTAMP,
@@ -53,19 +55,23 @@ def read_records(
     fetch_time_ms: int,
     is_progress: bool,
     moved: list[TopicPartition] | None = None,
+    defers: bool = False,
 ) -> LogReadResult:
     """Read up to `max_bytes` for a fetch; a follower's progress is noted unless the answer diverges.
 
-    The high watermark in the result is that from before the read. `moved` is `to_check` of `update_follower`.
+    `moved` is `to_check` of `update_follower`.
     Below the local log start offset the result may be an `AwaitedRead`. Raises `ApiError` or a log error.
+    One that `defers` raises `ColdRead` unless the records are recent, as all are that a member of the ISR lacks.
     """
     _, offset, follower_start, _, leader_epoch, last_fetched_epoch = data
     isolation = params.isolation
     if partition.leader_id != partition.environment.broker_id:
         # A stale client is refused without the lock, which a follower holds while it truncates.
         partition.local_log(leader_epoch, require_leader=params.only_leader)
+    if not partition.lock.acquire(False):
+        lock_for_read(partition, is_follower=params.replica_id >= 0)
     try:
-        with partition.lock:
+        try:
             log = partition.local_log(leader_epoch, require_leader=params.only_leader)
             follower = partition.follower(params.replica_id, leader_epoch) if params.replica_id >= 0 else None
             leader_end = log.local.end.message_offset
@@ -82,24 +88,18 @@ def read_records(
                 if isolation is _TXN_COMMITTED:
                     result.aborted_transactions = []
             else:
-                info = log.read(offset, max_bytes if max_bytes > 0 else 0, isolation, min_one_message)
-                place, records = info.fetch_offset_metadata, info.records
-                if max_bytes < 0 and (records.size or info.first_entry_incomplete):
-                    records.release()
-                    raise _negative_limit(max_bytes)
-                if not records.size or (info.first_entry_incomplete and not params.hard_max_bytes):
-                    # From version 3 a batch that does not fit is left out; older clients see a part and ask for more.
-                    records.release()
-                elif _may_hold_file(log.env.bound.share_in_flight, params, min_one_message):
-                    result.records, result.size = records, records.size
+                size = max_bytes if max_bytes > 0 else 0
+                is_member = follower is not None and follower.broker_id in partition.isr_state.isr
+                if is_member or not defers or log.local.is_fresh(offset):
+                    info = log.read(offset, size, isolation, min_one_message)
                 else:
-                    records.release()
-                    if min_one_message:  # an empty response would be requested again at once
-                        raise ApiError(
-                            ErrorCode.KAFKA_STORAGE_ERROR, "too many files are held open by unsent fetch responses"
-                        )
-                result.aborted_transactions = info.aborted_transactions
+                    info = read_cold(partition, log, params, offset, size, min_one_message)
+                    result.high_watermark, result.last_stable_offset = log.high_watermark, log.last_stable_offset
+                place = info.fetch_offset_metadata
+                _take(result, info, log, params, max_bytes, min_one_message)
             result.fetch_offset_metadata = place
+        finally:
+            partition.lock.release()
     except OffsetMovedError:
         return _read_remote(partition, log, params, data, max_bytes, min_one_message, result)
     if is_progress and follower is not None:
@@ -107,6 +107,26 @@ def read_records(
             partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
         )
     return result
+
+
+def _take(
+    result: LogReadResult, info: FetchDataInfo, log: PartitionLog, params: FetchParams, max_bytes: int, is_first: bool
+) -> None:
+    """Put the records that were read into the result, or release them."""
+    records = info.records
+    if max_bytes < 0 and (records.size or info.first_entry_incomplete):
+        records.release()
+        raise _negative_limit(max_bytes)
+    if not records.size or (info.first_entry_incomplete and not params.hard_max_bytes):
+        # From version 3 a batch that does not fit is left out; older clients see a part and ask for more.
+        records.release()
+    elif _may_hold_file(log.env.bound.share_in_flight, params, is_first):
+        result.records, result.size = records, records.size
+    else:
+        records.release()
+        if is_first:  # an empty response would be requested again at once
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "too many files are held open by unsent fetch responses")
+    result.aborted_transactions = info.aborted_transactions
 
 
 def _read_remote(
@@ -141,7 +161,7 @@ def _read_remote(
     return result
 
 
-def _start_for_lagging(partition: Partition, data: FetchPartitionData) -> int:
+def start_for_lagging(partition: Partition, data: FetchPartitionData) -> int:
     """The log start offset in a follower's OFFSET_OUT_OF_RANGE: -1, or the recorded start if the log's is not.
 
     The follower's records above that may be the last copies. If the segments here still have them, it can go on.

@@ -2,23 +2,21 @@
 
 A slot is missing, online (a `Partition`) or offline (its log directory has failed). `state_change_lock` serialises
 everything that changes slots: LeaderAndIsr, StopReplica, UpdateMetadata, directory failures. Reading needs no lock.
-Its holder has each log directory's thread make the changes there (`DiskWatch.attempt`). Those of a directory that does
+Its holder has each log directory's thread make the changes there (`Directory.attempt`). Those of a directory that does
 not respond are made later, in order, without the lock.
 """
 
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Final
 
+from odradek.broker.replication._availability import Availability
 from odradek.broker.replication.partition import Partition
-from odradek.log._stalls import DiskWatch
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.clock import SystemClock
 
 
 class OfflineSlot:
@@ -41,9 +39,7 @@ class Partitions:
         self._revision = object()
         """Replaced after a slot has changed."""
         self._counting = threading.Lock()  # the threads of two log directories may change slots together
-        self._disks = DiskWatch(SystemClock())
-        """Replaced by that of the logs."""
-        self._resignations = 0
+        self.availability = Availability(self.get)
 
     def put(self, tp: TopicPartition, slot: Partition | OfflineSlot) -> None:
         """Make or replace a slot. Call under the state change lock."""
@@ -66,42 +62,10 @@ class Partitions:
                     del self._of_topic[tp.topic]
         return slot
 
-    def _resign(self, leaving: Iterable[TopicPartition]) -> None:
-        """Their leadership may move while a disk is stuck. Appends that are under way must not be acknowledged."""
-        with self._counting:
-            for tp in leaving:
-                if (partition := self.get(tp)) is not None:
-                    partition._resigned_at = self._resignations + 1
-            self._resignations += 1
-
-    def _held_in(self, tp: TopicPartition) -> str | None:
-        """The log directory that keeps the partition from being served: it is held, or owes it a change of role."""
-        disks = self._disks
-        if (late := disks.late_in(tp)) is not None:
-            return late
-        partition = self.get(tp)
-        # A move to another directory writes under the partition's lock.
-        logs = () if partition is None else (partition.log, partition.future_log)
-        return next((log.parent_dir for log in logs if log is not None and log.parent_dir in disks.held), None)
-
-    def _usable(self, tp: TopicPartition) -> Partition:
+    def admitted(self, tp: TopicPartition) -> Partition:
         """`get_or_raise` for a request that will take the partition's lock, and is better repeated than kept."""
-        if self._disks.is_holding and self._held_in(tp) is not None:
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"the log directory of {tp} does not respond")
+        self.availability.admit(tp)
         return self.get_or_raise(tp)
-
-    def _refuse_held(self, tp: TopicPartition, origin: AppendOrigin) -> None:
-        """Before an append, if `_disks.is_holding`. Raises KAFKA_STORAGE_ERROR or NOT_LEADER_OR_FOLLOWER.
-
-        A producer's request that got this far just before its directory was held may wait.
-        """
-        directory = self._held_in(tp)
-        if directory is None:
-            return
-        if self._disks.late_in(tp) is not None or not ((partition := self.get(tp)) and partition.is_leader):
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        if origin is not AppendOrigin.CLIENT or directory in self._disks.stalled:
-            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"log directory {directory} does not respond")
 
     def online(self) -> list[Partition]:
         return [slot for slot in list(self.slots.values()) if isinstance(slot, Partition)]

@@ -11,12 +11,14 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication import partition_reads
+from odradek.broker.replication._availability import is_free, when_free
+from odradek.broker.replication._cold_reads import ColdRead
 from odradek.broker.replication._fetch_reads import read_entries
 from odradek.broker.replication._peers import Peers
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteTier, remote_tier_of
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication._reports import Reporter
-from odradek.broker.replication._stalls import StalledReplicas
+from odradek.broker.replication._stalls import hosted_in
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
@@ -101,7 +103,7 @@ class ReplicaManager:
         self.high_watermarks = HighWatermarkCheckpoints(log_manager)
         self.controller_epoch = 0
         self.partitions = partitions
-        self._disks = partitions._disks = log_manager.env.disks
+        self.disks = partitions.availability.disks = log_manager.env.disks
         self.traffic = traffic
         self.fetchers = fetchers
         self.awaited = AwaitedFollowers(clock, config.get_int("replica.fetch.wait.max.ms"), self.is_alive)
@@ -122,7 +124,6 @@ class ReplicaManager:
         self._reporter: Reporter | None = None
         self._takes_reports = False
         """Whether the controller does."""
-        self._stalled = StalledReplicas(partitions, metadata_cache, delayed, scheduler, clock, self._heard_reporter)
         self.log_dir_moves = LogDirMoves(config, partitions, log_manager, delayed.check_all, clock, metrics, workers)
         metrics.gauges_together("kafka.server", "ReplicaManager", COUNTS, partial(counts, partitions))
 
@@ -160,13 +161,14 @@ class ReplicaManager:
         for path in self.log_manager.live_log_dirs:
             self.log_manager.env.schedule_in(path, "highwatermark-checkpoint", partial(self._checkpoint, path))
 
-    def _heard_reporter(self) -> Reporter | None:
+    def heard_reporter(self) -> Reporter | None:
+        """The way to the controller, if that takes reports."""
         return self._reporter if self._takes_reports else None
 
     def shutdown(self) -> None:
         """Stop fetching, drop waiting operations, write the last checkpoint."""
         self.is_shutting_down = True
-        self._disks.drain()
+        self.disks.drain()
         if self._repairs is not None:
             self._repairs.shutdown()
         self.fetchers.shutdown()
@@ -178,7 +180,7 @@ class ReplicaManager:
     def maybe_shrink_isrs(self) -> None:
         """The periodic look at every partition: members of the ISR, and others that only time has made too slow."""
         for partition in self.partitions.online():
-            if not partition._is_free():
+            if not is_free(partition):
                 continue
             maybe_shrink_isr(partition)
             _release_eligible(partition)
@@ -191,13 +193,12 @@ class ReplicaManager:
             partition, known = self.partitions.get(tp), self.metadata_cache.partition_state(*tp)
             if partition is None or known is None or known.leader_epoch != partition.leader_epoch:
                 continue
-            if (is_listed := self.broker_id in known.isr) != partition._completeness.is_listed:
-                partition._when_free(partial(_note_isr, partition, known.leader_epoch, is_listed))
+            when_free(partition, partial(_note_isr, partition, known.leader_epoch, self.broker_id in known.isr))
 
     def on_brokers_gone(self) -> None:
         """Brokers have left the metadata: those that were not in an ISR hold no high watermark back any more."""
         for partition in self.partitions.leaders():
-            partition._when_free(partition.recheck_high_watermark)
+            when_free(partition, partition.recheck_high_watermark)
 
     # ------------------------------------------------------------------ partitions
 
@@ -263,9 +264,11 @@ class ReplicaManager:
                 self.delayed.check_produce_and_fetch(tp)
 
         with self.partitions.state_change_lock:
-            is_done = self._disks.attempt(directory, partial(self._take_offline, directory, failed), (), wake_waiting)
+            is_done = self.disks[directory].attempt(partial(self._take_offline, directory, failed), (), wake_waiting)
         if is_done:
             wake_waiting()
+        else:
+            self.partitions.availability.resign(hosted_in(self.partitions, self.disks[directory]))
 
     def _take_offline(self, directory: str, failed: list[TopicPartition]) -> None:
         for partition in self.partitions.online():
@@ -292,7 +295,7 @@ class ReplicaManager:
         for number in range(self.metadata_cache.partition_count(topic) or 0):
             partition = self.partitions.get(TopicPartition(topic, number))
             if partition is not None:
-                partition._when_free(partial(self._on_min_isr, partition))
+                when_free(partition, partial(self._on_min_isr, partition))
 
     def _on_min_isr(self, partition: Partition) -> None:
         partition.recheck_high_watermark()  # a lower min.insync.replicas sets it free
@@ -348,7 +351,21 @@ class ReplicaManager:
         With `standby` other partitions may wake meanwhile; reading them is left to the callback. See `read_from_log`
         for `earlier`.
         """
-        results = self.read_from_log(params, entries, True, 0, earlier)
+        try:
+            results = read_entries(self, self._selector, params, entries, True, 0, earlier, True)
+        except ColdRead as cold:
+            cold.finish(partial(self._respond_or_wait, params, entries, callback, standby))
+        else:
+            self._respond_or_wait(params, entries, callback, standby, results)
+
+    def _respond_or_wait(
+        self,
+        params: FetchParams,
+        entries: Sequence[FetchEntry],
+        callback: FetchCallback,
+        standby: Standby | None,
+        results: list[tuple[TopicPartition, LogReadResult]],
+    ) -> None:
         size = 0
         urgent, is_remote = not entries and standby is None, False
         for _, result in results:
@@ -420,13 +437,15 @@ class ReplicaManager:
         update_followers: bool,
         read_before: int = 0,
         earlier: Sequence[LogReadResult | None] | None = None,
+        defers: bool = False,
     ) -> list[tuple[TopicPartition, LogReadResult]]:
         """Read every entry in order within the byte limits; the first non-empty one may exceed them.
 
         `read_before` are bytes that the answer has already. `earlier` has a previous result or None for each entry; one
         that found nothing is returned again if nothing has changed since, and does not count as a follower's progress.
+        One that `defers` raises `ColdRead` rather than wait for a disk.
         """
-        return read_entries(self, self._selector, params, entries, update_followers, read_before, earlier)
+        return read_entries(self, self._selector, params, entries, update_followers, read_before, earlier, defers)
 
     # ------------------------------------------------------------------ deletes
 
@@ -442,7 +461,7 @@ class ReplicaManager:
                     raise ApiError(
                         ErrorCode.INVALID_TOPIC_EXCEPTION, f"Cannot delete records of internal topic {tp.topic}"
                     )
-                asked, low = partition_reads.delete_records(self.partitions._usable(tp), requested)
+                asked, low = partition_reads.delete_records(self.partitions.admitted(tp), requested)
             except Exception as error:
                 code, _ = error_of(error)
                 if code is ErrorCode.UNKNOWN_SERVER_ERROR:
@@ -460,5 +479,5 @@ class ReplicaManager:
 
 def _note_isr(partition: Partition, leader_epoch: int, is_listed: bool) -> None:
     with partition.lock:
-        if partition.leader_epoch == leader_epoch:
+        if partition.leader_epoch == leader_epoch and is_listed != partition._completeness.is_listed:
             partition._completeness.note_isr(is_listed=is_listed)

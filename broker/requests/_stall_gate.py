@@ -1,8 +1,8 @@
-"""Keeps requests for a held log directory from the handler threads, which they would use up.
+"""Keeps requests for a blocked log directory from the handler threads, which they would use up.
 
 | request | waits here | and then gets |
 |---|---|---|
-| Produce | until the directory is stalled | KAFKA_STORAGE_ERROR for its partitions there |
+| Produce | until the directory is stalled or has failed | KAFKA_STORAGE_ERROR for its partitions there |
 | of a coordinator | for a second: the heartbeats of its connection wait behind it | COORDINATOR_NOT_AVAILABLE |
 
 Neither waits for a partition that another broker leads by now. Reads do not pass here: they leave such partitions out,
@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.replication._availability import is_worth_waiting_for
 from odradek.broker.replication.become_leader_or_follower import leader_and_isr_states, stop_replica_states
 from odradek.broker.requests._failures import fail_call
 from odradek.broker.requests.context import BrokerContext
@@ -109,7 +110,8 @@ class StallGate:
 
     def __init__(self, broker: BrokerContext) -> None:
         self._broker = broker
-        self._partitions = broker.replica_manager.partitions
+        self._availability = broker.replica_manager.partitions.availability
+        self.disks = self._availability.disks
         self._lock = threading.Lock()
         self._waiting: list[_Waiting] = []
         self._bytes = 0
@@ -122,16 +124,16 @@ class StallGate:
         if (changed := _CHANGED.get(call.header.api_key)) is not None:
             return self._refuses_change(call, changed(call))
         request, named = call.raw, _NAMED.get(call.header.api_key)
-        held = [] if named is None else [tp for tp in named(call) if self._partitions._held_in(tp) is not None]
-        if not held:
+        blocked = [] if named is None else [tp for tp in named(call) if self._availability.obstacle(tp) is not None]
+        if not blocked:
             return False
-        waiting = _Waiting(request, held)
+        waiting = _Waiting(request, blocked)
         must_wait = self._must_wait(waiting)
         if must_wait and self._add(waiting):
-            if not self._partitions._disks.is_holding:  # the last check may be over
+            if not self.disks.is_blocking:  # the last check may be over
                 self.on_check()
             return True
-        has_moved = all(_has_moved(self._broker, tp) for tp in held)
+        has_moved = all(_has_moved(self._broker, tp) for tp in blocked)
         if call.header.api_key != ApiKey.PRODUCE:
             code = ErrorCode.NOT_COORDINATOR if has_moved else ErrorCode.COORDINATOR_NOT_AVAILABLE
         elif must_wait or call.request.transactional_id:  # a verification would need the log's lock
@@ -143,8 +145,7 @@ class StallGate:
 
     def _refuses_change(self, call: Call[Any], changed: Iterable[TopicPartition]) -> bool:
         """An error would not do: the controller repeats only a request that has no response."""
-        disks = self._partitions._disks
-        if all(disks.has_room(directory) for directory in set(map(disks.late_in, changed)) if directory):
+        if all(directory.has_room for directory in set(map(self.disks.late_in, changed)) if directory):
             return False
         call.close_connection()
         return True
@@ -158,14 +159,14 @@ class StallGate:
             return True
 
     def _must_wait(self, waiting: _Waiting) -> bool:
-        request, partitions = waiting.request, self._partitions
+        request = waiting.request
         if request.header.api_key != ApiKey.PRODUCE and (
             request.responder.now_ns() - request.received_ns >= _COORDINATOR_WAIT_NS
         ):
             return False
         return any(
-            (directory := partitions._held_in(tp)) is not None
-            and directory not in partitions._disks.stalled
+            (directory := self._availability.obstacle(tp)) is not None
+            and is_worth_waiting_for(directory)
             and not _has_moved(self._broker, tp)
             for tp in waiting.partitions
         )

@@ -20,7 +20,6 @@ from odradek.broker.requests._stall_gate import StallGate
 from odradek.broker.requests.broker_requests import is_from_broker
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call
-from odradek.log._stalls import DiskWatch
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.refusal import refusal, unserved
 from odradek.network.server.request import Request
@@ -43,9 +42,7 @@ class Dispatcher:
         self._run_actions = broker.action_queue.run
         self._actions = broker.action_queue.actions
         self._group_gate = GroupGate()
-        self._disks: DiskWatch | None = None
-        self._stall_gate: StallGate
-        """Set together with `_disks`."""
+        self.stall_gate: StallGate | None = None
 
     def serve(self, handlers: Mapping[int, ApiHandler]) -> None:
         """Serve and advertise this table from now on."""
@@ -74,7 +71,7 @@ class Dispatcher:
                 request.close_connection()
                 return
             request.connection.provisional = None
-        if self._disks is not None and self._disks.is_holding and self._stall_gate.takes(call):
+        if (gate := self.stall_gate) is not None and gate.disks.is_blocking and gate.takes(call):
             return
         if header.api_key in GATED and self._group_gate.takes(call):
             return

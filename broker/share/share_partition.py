@@ -34,7 +34,7 @@ from odradek.broker.share.selection import Selection, acquirable, select
 from odradek.broker.share.sessions import ShareSession
 from odradek.broker.share.state_sync import RETRY_MS, SharedWrites, StateSync
 from odradek.broker.share.window import AcquisitionLock, Run, Window
-from odradek.log._stalls import DiskWatch
+from odradek.log._watch import DiskWatch
 from odradek.log.errors import OffsetOutOfRangeError
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.topic_partition import TopicPartition
@@ -143,7 +143,7 @@ class SharePartition:
 
     def reload(self) -> None:
         """Acquire nothing until the stored state has been read again: the group's offsets may have been reset."""
-        if self._disks.is_holding:
+        if self._disks.is_blocking:
             self._sync._distrust()
             return
         with self._lock:
@@ -176,7 +176,7 @@ class SharePartition:
 
     def has_records(self) -> bool:
         """A cheap check before `acquire`. Raises ApiError if this broker can no longer serve the partition."""
-        if self._disks.is_holding:
+        if self._disks.is_blocking:
             self._require_log()
         with self._lock:
             has_records = self._select(1, self._settings) is not None
@@ -185,7 +185,7 @@ class SharePartition:
 
     def acquire(self, session: ShareSession, limits: Limits) -> Acquired | None:
         """Lock records for the session. Raises ApiError or an error of the log."""
-        if self._disks.is_holding:
+        if self._disks.is_blocking:
             self._require_log()
         with self._lock:
             found = self._read(limits) if session.is_open else None
@@ -267,7 +267,7 @@ class SharePartition:
 
     def acknowledge(self, session: ShareSession, acknowledgements: Sequence[Acknowledgement], on_done: Done) -> None:
         """Apply all or none, and call back once they are stored. Offsets below the start offset are ignored."""
-        if self._disks.is_holding:
+        if self._disks.is_blocking:
             try:
                 self._require_log()
             except ApiError as error:

@@ -115,7 +115,7 @@ class SharePartitions:
 
     def sweep(self) -> None:
         """Unload the partitions that this broker no longer leads, and those that no session uses."""
-        if self._disks.is_holding:
+        if self._disks.is_blocking:
             return  # a log that does not respond is no reason to forget who holds its records
         used = {key for session in self.sessions.all() for key in session.partitions}
         for partition in self.loaded():

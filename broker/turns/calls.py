@@ -68,7 +68,7 @@ def _by_directory(
 
 
 def _step(broker: BrokerContext, requests: list[Request], serve: Callable[[], None]) -> None:
-    if broker.replica_manager._disks.is_holding:
+    if broker.replica_manager.disks.is_blocking:
         for request in requests:
             request.dispatch_again()
         return

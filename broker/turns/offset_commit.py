@@ -63,7 +63,7 @@ class OffsetCommitGroups:
                     taken.append((request, parsed, partition, log))
             except Exception as error:
                 fail_request(request, broker, error)
-        if len(requests) > 1 and broker.replica_manager._disks.has_several:
+        if len(requests) > 1 and broker.replica_manager.disks.has_several:
             _by_directory(broker, taken, _directory_of, itemgetter(0), partial(self._commit, began_ns))
         else:
             self._commit(began_ns, taken)

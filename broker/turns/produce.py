@@ -73,7 +73,7 @@ class ProduceGroups:
                 declined.append(request)
             except Exception as error:
                 fail_request(request, broker, error)
-        if len(requests) > 1 and broker.replica_manager._disks.has_several:
+        if len(requests) > 1 and broker.replica_manager.disks.has_several:
             _by_directory(broker, checked, _directories_of, _REQUEST, partial(self._append, began_ns))
         else:
             self._append(began_ns, checked)

@@ -42,7 +42,7 @@ class ShareGroups:
             else:
                 declined.append(request)
         waiting, postponed = iter(small), dict[StateSync, None]()
-        if small and len(requests) > 1 and self._broker.replica_manager._disks.has_several:
+        if small and len(requests) > 1 and self._broker.replica_manager.disks.has_several:
             small[0].continue_in_turn(partial(self._serve_all, waiting, postponed))
             small[0].continue_in_turn(partial(_hand_over, waiting, postponed))
         else:

@@ -222,7 +222,7 @@ class CleanerManager:
     def uncleanable_bytes(self, log_dir: str) -> int:
         """The bytes of their dirty parts."""
         tps = self._uncleanable.get(log_dir)
-        if not tps or any(log_dir in log.env.disks.slow for log in islice(self._logs(), 1)):
+        if not tps or any(log.env.disks[log_dir].state.slow_ms for log in islice(self._logs(), 1)):
             return 0
         now, positions = self._clock.wall_ms(), self.positions(log_dir)
         total = 0
@@ -320,4 +320,4 @@ class CleanerManager:
 
 def _is_compacted(log: PartitionLog) -> bool:
     """And in a directory that responds."""
-    return log.config.compact and not log.offline and log.env.disks.responds(log.parent_dir)
+    return log.config.compact and not log.offline and log.env.disks[log.parent_dir].responds

@@ -231,18 +231,7 @@ class FileRecords(MovableFile):
         after the first batch. Raises `CorruptRecordError`.
         """
         file = self.open()
-        return watched(self._check_order, file.fd, start, until, end, offsets, stop, epoch_at)  # once, not each read
-
-    def _check_order(
-        self,
-        fd: int,
-        start: int,
-        until: int,
-        end: int,
-        offsets: builtins.range,
-        stop: int,
-        epoch_at: Callable[[int], int | None] | None,
-    ) -> tuple[int, bool]:
+        fd = file.fd
         position, chunk_start, chunk, size = start, start, b"", 0
         header, lowest, highest = _UNCHECKED_FIELDS.size, offsets.start, offsets.stop
         following, current, has_gap, fields = -1, -1, False, _UNCHECKED_FIELDS.unpack_from

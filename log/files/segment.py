@@ -332,10 +332,14 @@ class LogSegment:
         recent = self._recent
         if recent is not None and (position := recent.get(offset)) is not None:
             return position
-        size, found = self.size, self.translate_offset(offset)
+        found = self._search(offset)
+        return None if found is None else found.position
+
+    def _search(self, offset: int) -> BatchPosition | None:
+        size, found = self.records.size, self.translate_offset(offset)
         if found is None or found.offset > offset:
             self.check_around(offset, size if found is None else found.position)
-        return None if found is None else found.position
+        return found
 
     def check_around(self, offset: int, position: int) -> None:
         """A search for `offset` has ended at `position`: the batches before it and the one after must be in order.
@@ -386,13 +390,15 @@ class LogSegment:
         With `min_one_message` the first batch is whole even if it is larger than `max_size`. None if the segment ends
         before `start_offset`.
         """
-        position = self.position_of(start_offset)
-        if position is None:
-            return None
+        recent, first = self._recent, None
+        if recent is None or (position := recent.get(start_offset)) is None:
+            if (first := self._search(start_offset)) is None:
+                return None
+            position = first.position
         available = max_position - position if max_position > position else 0
         incomplete = False
         if available > max_size:
-            first = self.records.batch_at(position)
+            first = first or self.records.batch_at(position)
             if first is not None and first.size > max_size:
                 if min_one_message:
                     max_size = first.size

@@ -56,7 +56,7 @@ class DeletionQueue:
                     wait = self._wait_ms() if self._queue else self.delay_ms
                     break
                 log, _ = self._queue.popleft()
-            self._env.disks.run(log.parent_dir, partial(_delete, log))
+            self._env.disks[log.parent_dir].run(partial(_delete, log))
         if not self._stopped:
             self._env.scheduler.schedule_once("kafka-delete-logs", self.run, max(1, wait))
 

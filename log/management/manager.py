@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
-from threading import Lock
 from typing import TYPE_CHECKING
 
 from odradek.log._disk import watched
@@ -114,7 +113,6 @@ class LogManager:
                 workers=workers,
                 checkpoint_recovery_points=lambda path: self.maintenance.checkpoint_recovery_points(path),
             )
-        self._failure_lock = Lock()
         self._dirs = {path: LogDir(path) for path in _absolute(log_dirs)}
         self._live: dict[str, LogDir] = {}
         self._deletions = DeletionQueue(self.env, settings.file_delete_delay_ms)
@@ -280,8 +278,7 @@ class LogManager:
 
     @property
     def live_log_dirs(self) -> list[str]:
-        failed = self.env._failed_dirs
-        return [path for path in self._live if path not in failed]
+        return [path for path in self._live if not self.env.disks[path].state.has_failed]
 
     @property
     def offline_log_dirs(self) -> list[str]:
@@ -295,10 +292,8 @@ class LogManager:
 
     def report_failure(self, directory: str, message: str) -> None:
         """A disk has failed; told once per directory. Called under any lock, so the work is done elsewhere."""
-        with self._failure_lock:
-            if directory in self.env._failed_dirs or directory not in self._dirs:
-                return
-            self.env._failed_dirs = self.env._failed_dirs | {directory}
+        if directory not in self._dirs or not self.env.disks.fail(directory):
+            return
         logger.error("taking log directory %s offline: %s", directory, message)
         if self._on_dir_failure is not None:
             self._on_dir_failure(directory)
@@ -311,8 +306,7 @@ class LogManager:
     def handle_log_dir_failure(self, directory: str) -> list[TopicPartition]:
         """Take a directory offline: its logs are closed and forgotten. Returns the partitions that went with it."""
         path = os.path.abspath(directory)
-        with self._failure_lock:
-            self.env._failed_dirs = self.env._failed_dirs | {path}
+        self.env.disks.fail(path)
         gone = self._take_offline(path)
         for log in gone:
             if log.is_future:
@@ -416,13 +410,15 @@ class LogManager:
 
     def directory_of(self, tp: TopicPartition) -> str | None:
         """The log directory that has the partition, or has yet to do something about it."""
+        if (late := self.env.disks.late_in(tp)) is not None:
+            return late.path
         log = self.get_log(tp) or self.get_log(tp, is_future=True)
-        return self.env.disks.late_in(tp) or (None if log is None else log.parent_dir)
+        return None if log is None else log.parent_dir
 
     def place(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, str]:
         """Choose where those without a log get theirs, without touching a disk. Those that respond come first."""
         counts = {path: self._table.count_in(path) for path in self.live_log_dirs}
-        usable = [path for path in counts if self.env.disks.responds(path)] or list(counts)
+        usable = [path for path in counts if self.env.disks[path].responds] or list(counts)
         places = {}
         for tp in partitions if counts else ():
             if self.directory_of(tp) is None:
@@ -547,7 +543,7 @@ class LogManager:
 
     def _update_config(self, log: PartitionLog, config: LogConfig) -> None:
         if not self.env.disks.is_free(log.lock):
-            self.env.disks.when_free(partial(self._refresh_config, log), log.lock)
+            self.env.disks[log.parent_dir].when_free(partial(self._refresh_config, log), log.lock)
             return
         ends_compaction = log.config.compact and not config.compact
         log.update_config(config)

@@ -227,7 +227,7 @@ class LogBase:
     @property
     def has_failed(self) -> bool:
         """Whether its log directory has failed. It goes offline a little later."""
-        return self.offline or self.parent_dir in self.env._failed_dirs
+        return self.offline or self.env.disks[self.parent_dir].state.has_failed
 
     @property
     def is_stray(self) -> bool:

@@ -15,7 +15,7 @@ from threading import RLock
 from typing import TYPE_CHECKING
 
 from odradek.log._disk import watched
-from odradek.log._stalls import DiskWatch
+from odradek.log._watch import DiskWatch
 from odradek.log.background import BackgroundWrites
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError, OffsetOutOfRangeError
@@ -67,8 +67,6 @@ class LogEnvironment:
         self.writes = BackgroundWrites(scheduler)
         self.bound = bound if bound is not None else OpenFileBound(DEFAULT_OPEN_FILES)
         self.on_io_error = on_io_error
-        self._failed_dirs: frozenset[str] = frozenset()
-        """Lock-free: replaced as a whole."""
         self._making_locks = RLock()
         self._revision = object()
         """Lock-free: replaced after the settings or the topic id of a log have changed."""
@@ -99,7 +97,7 @@ class LogEnvironment:
 
     def schedule_in(self, log_dir: str, name: str, work: Callable[[], None], delay_ms: int = 0) -> None:
         """Have background work done in a log directory. A slow one does not use up the scheduler's threads."""
-        self.scheduler.schedule_once(name, partial(self.disks.run, log_dir, work), delay_ms)
+        self.scheduler.schedule_once(name, partial(self.disks[log_dir].run, work), delay_ms)
 
     def jitter_ms(self, config: LogConfig) -> int:
         """How much earlier than `segment.ms` a new segment rolls, drawn once per segment."""
@@ -298,6 +296,11 @@ class LocalLog:
         # Everything from start_offset on has been compacted away, or lies behind the limit.
         return _nothing(end if segment is None else LogOffsetMetadata(start_offset), include_aborted)
 
+    def is_fresh(self, offset: int) -> bool:
+        """Whether the records from `offset` on were appended so recently that they are in the page cache."""
+        reads = self._reads
+        return reads is not None and reads.is_fresh(offset, self.end.message_offset, self.env.clock.monotonic_ms())
+
     def _check_read(
         self,
         segment: LogSegment,
@@ -382,7 +385,8 @@ class LocalLog:
         """fsync every segment with data between the recovery point and `offset`. Raises `OSError`."""
         with self.env._making_locks:
             lock = self._flush_lock = self._flush_lock or RLock()
-        with lock:
+        watched(_wait_for_flush, self.directory, lock)  # a producer may wait here for a background flush
+        try:
             flushed = self.segments.between(self.recovery_point, offset)
             new_name = False
             for segment in flushed:
@@ -394,6 +398,8 @@ class LocalLog:
                         raise
             if new_name:
                 fsync_directory(self.directory)
+        finally:
+            lock.release()
 
     def _timed_flush(self, segment: LogSegment) -> bool:
         clock = self.env.clock
@@ -501,6 +507,10 @@ class LocalLog:
     def close_handles(self) -> None:
         for segment in self.segments:
             segment.close_handles()
+
+
+def _wait_for_flush(_: str, lock: RLock) -> None:
+    lock.acquire()
 
 
 def _nothing(at: LogOffsetMetadata, include_aborted: bool) -> FetchDataInfo:

@@ -174,9 +174,9 @@ class ConnectionTable:
         if connection.is_lent:
             _hang_up(connection.fd)  # its descriptor must not be reused yet
         else:
-            self._release(connection)
+            self.release(connection)
 
-    def _release(self, connection: ServerConnection) -> None:
+    def release(self, connection: ServerConnection) -> None:
         try:
             connection.transport.close()
         except OSError as error:

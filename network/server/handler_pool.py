@@ -7,9 +7,10 @@ import threading
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from odradek.log._disk import Block, awaited
 from odradek.network.server.request import Request
 from odradek.network.server.request_channel import ChannelClosed, RequestChannel
-from odradek.timer._relief import Hold, Spares
+from odradek.timer._spares import Spares
 
 if TYPE_CHECKING:
     from odradek.timer.metrics import Meter
@@ -19,6 +20,7 @@ logger = logging.getLogger("network.server.handler_pool")
 Handler = Callable[[Request], None]
 
 _IDLE_WAIT_S = 30.0
+_STUCK_NS = 1_000_000_000
 
 
 def run_request(request: Request, handler: Handler, now_ns: int) -> None:
@@ -59,6 +61,9 @@ class HandlerPool:
         self._lock = threading.Lock()
         self._idle_meter = idle_meter
         self._spares = Spares()
+        self._serving: dict[int, Request] = {}  # by thread; lock-free: each stores and deletes its own
+        self._stuck: dict[int, Request] = {}
+        self._is_closed = False
 
     @property
     def size(self) -> int:
@@ -77,16 +82,23 @@ class HandlerPool:
             self._change_by(threads - self._size)
             self._size = threads
 
-    def _relieve(self, hold: Hold | None) -> None:
-        """The pool's `Crew`."""
-        spares = self._spares
+    def relieve(self, hold: Block | None) -> None:
+        """Add spare threads while all are stuck. The pool may be merely busy, so it blocks a log directory only when
+        the first spares are stuck too, or when another broker has waited for a second."""
+        spares, serving = self._spares, {} if hold is None else self._serving.copy()
         needed = spares.needed(self._size, is_slow=hold is not None, has_waiting=not self.channel.is_empty())
-        if needed == spares.count:
-            return
-        if hold is not None and spares.count:
-            hold([thread.ident for thread in self._threads])
+        is_exhausted, long_ago = needed > spares.count > 0, self.channel.clock.monotonic_ns() - _STUCK_NS
+        self._stuck = {
+            thread: request
+            for thread, request in serving.items()
+            if is_exhausted
+            or self._stuck.get(thread) is request
+            or (request.connection.patience_ms is not None and 0 < request.dequeued_ns < long_ago)
+        }
+        if hold is not None and self._stuck:
+            hold(self._stuck)
         with self._lock:
-            if not self.channel._closed:
+            if not self._is_closed:
                 self._change_by(needed - spares.count)
                 spares.count = needed
 
@@ -99,6 +111,7 @@ class HandlerPool:
     def shutdown(self, timeout_s: float = 10.0) -> bool:
         """Serve what is queued, then stop the threads. False if one is still running after `timeout_s`."""
         with self._lock:
+            self._is_closed = True
             self.channel.close(self._size + self._spares.count)
             threads = list(self._threads)
         for thread in threads:
@@ -113,8 +126,9 @@ class HandlerPool:
         self._threads.append(thread)
         thread.start()
 
+    @awaited()
     def _loop(self) -> None:
-        channel, handler = self.channel, self._handler
+        channel, handler, me = self.channel, self._handler, threading.get_ident()
         now = channel.clock.monotonic_ns
         meter = self._idle_meter
         while True:
@@ -128,5 +142,7 @@ class HandlerPool:
             if item is None:
                 continue
             self._spares.taken += 1
+            self._serving[me] = item
             run_request(item, handler, now())
+            del self._serving[me]
             item = None  # keeps neither the body nor the message alive while waiting

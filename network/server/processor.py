@@ -20,6 +20,8 @@ from functools import partial
 from queue import Empty, Full, Queue
 from typing import TYPE_CHECKING
 
+from odradek.log._disk import Block, awaited
+from odradek.network.protocol.api import ApiKey
 from odradek.network.server._baton import Replaced
 from odradek.network.server._event_loop import EventLoop
 from odradek.network.server.connection_budget import ConnectionBudget
@@ -35,7 +37,7 @@ from odradek.network.server.server_config import NEW_CONNECTIONS_PER_PROCESSOR, 
 from odradek.network.server.server_connection import ServerConnection
 from odradek.network.server.turn_selector import TurnSelector
 from odradek.network.server.wake_up import WakeUp
-from odradek.timer._relief import MAX_SPARES, Hold
+from odradek.timer._spares import MAX_SPARES
 
 if TYPE_CHECKING:
     from odradek.network.server.connection_quotas import ConnectionQuotas
@@ -51,8 +53,8 @@ _MAX_INDEX = 2147483647
 _CHECKS_IF_SLOW, _CHECKS = 2, 7
 """For how many checks of the disks the loop may be away with the same work, with and without a slow disk."""
 _MS = 1_000_000
-_ABANDONED_MS, _OVERDUE_MS, _COLD_MS = 150, 500, 1_000
-"""By how much a broker's request may outlast its wait, with and without a replaced thread; and a cold read's limit."""
+_OVERDUE_MS = 500
+"""By how much a broker's request may outlast its wait."""
 
 
 class Processor:
@@ -101,7 +103,7 @@ class Processor:
         self._table.on_writable = self._writer.on_writable
         self._table.on_closed = self._on_closed
         self._writer.resume = self._reader.resume
-        self._writer._dispatch = self._reader._dispatch
+        self._writer.dispatch = self._reader.dispatch
         self._new: Queue[tuple[socket.socket, str]] = Queue(NEW_CONNECTIONS_PER_PROCESSOR)
         self._index = 0
         self._made = 0
@@ -234,24 +236,23 @@ class Processor:
 
     # -- stuck disks ---------------------------------------------------------------------------------------------
 
-    def _relieve(self, hold: Hold | None) -> None:
-        """The processor's `Crew`. Without a slow disk too: the call that has stopped the loop may be unwatched."""
-        baton = self._writer._baton
+    def relieve(self, hold: Block | None) -> None:
+        """Replace a stuck thread. Without a slow disk too: the call that has stopped it may be unwatched."""
         self._replaced = [thread for thread in self._replaced if thread.is_alive()]
-        is_stuck = baton.checks_away() >= (_CHECKS if hold is None else _CHECKS_IF_SLOW)
+        if hold is not None:
+            for thread in self._replaced:
+                hold([thread.ident])
+        is_stuck = self._writer.baton.checks_away() >= (_CHECKS if hold is None else _CHECKS_IF_SLOW)
         if is_stuck and len(self._replaced) < MAX_SPARES:
             self._replace_thread(hold)
-        if hold is not None:
-            with suppress(RuntimeError):  # the loop is closed
-                self._loop.call_soon_threadsafe(self._release_brokers, hold)
 
-    def _replace_thread(self, hold: Hold | None) -> None:
+    def _replace_thread(self, hold: Block | None) -> None:
         try:
             spare = self._loop.prepare(selector := self._new_selector())
         except OSError as error:  # the next check tries again
             logger.debug("%s is stuck, and cannot be replaced: %s", self._thread.name, error)
             return
-        if (seized := self._writer._baton.seize()) is None:
+        if (seized := self._writer.baton.seize()) is None:
             spare.close()
             return
         if hold is not None:
@@ -266,28 +267,30 @@ class Processor:
 
     def _take_over(self, taken_along: object) -> None:
         if isinstance(taken_along, ServerConnection):
-            self._writer._note_lent(taken_along)
+            self._writer.note_lent(taken_along)
         try:
-            self._reader._take_over()
+            self._reader.take_over()
         except Exception:
             logger.exception("%s cannot finish the turn of its predecessor", self._thread.name)
         self._wake_up.wake()  # the predecessor may have been delivering responses
 
-    def _release_brokers(self, hold: Hold) -> None:
-        """Close the connections of followers and coordinators whose request is stuck."""
-        now = self._clock.monotonic_ns()
+    def release_brokers(self, *, followers: bool) -> None:
+        """Close the connections of coordinators, and perhaps followers, whose request is stuck. They can then go on
+        with the partitions of other log directories."""
+        with suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(self._release_brokers, followers)
+
+    def _release_brokers(self, followers: bool) -> None:
+        overdue_ns = self._clock.monotonic_ns() - _OVERDUE_MS * _MS
         for connection in [each for each in self._table if each.info.patience_ms is not None]:
-            request, patience_ms = connection.request, connection.info.patience_ms or 0
-            if connection.warming is not None:
-                is_stuck = now - connection.unsent[0].response_ready_ns > _COLD_MS * _MS
-            elif request is not None:
-                wait_ms = patience_ms if request.local_done_ns or not self._replaced else 0
-                limit_ms = wait_ms + (_ABANDONED_MS if self._replaced else _OVERDUE_MS)
-                is_stuck = now - request.received_ns > limit_ms * _MS
+            request = connection.request
+            if request is None:
+                is_stuck = followers and (connection.is_lent or connection.warming is not None)
             else:
-                is_stuck = connection.is_lent
+                wait_ms = (connection.info.patience_ms or 0) if request.local_done_ns else 0
+                is_meant = followers or request.header.api_key != ApiKey.FETCH
+                is_stuck = is_meant and request.received_ns + wait_ms * _MS < overdue_ns
             if is_stuck:
-                hold(())
                 self._table.close(connection, "closed: a log directory does not respond to its request")
 
     # -- the loop ------------------------------------------------------------------------------------------------
@@ -306,6 +309,7 @@ class Processor:
         loop.call_later(_METRICS_FLUSH_S, self._flush_metrics)
         self._table.watch_idle()
 
+    @awaited()
     def _run(self, first: Callable[[], None]) -> None:
         self._writer.thread_id = threading.get_ident()
         try:

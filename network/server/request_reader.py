@@ -85,8 +85,8 @@ class RequestReader(Admission):
         # A read of up to this many bytes may be served without a look at the limits.
         self._short = 4 + min(_SCRATCH_BYTES, max_request_bytes) if memory_pool is None else 0
         self._hungry: OrderedDict[ServerConnection, None] = OrderedDict()  # refused by the memory pool
-        self._turn = Turn(inline.groups, table, self._dispatch)
-        self._baton = self._turn._baton = writer._baton
+        self._turn = Turn(inline.groups, table, self.dispatch, writer.baton)
+        self._baton = writer.baton
         self._groups = self._turn.groups
         self._joined: Request | None = None  # the request that joined a group last
         self._large_bytes = 0  # of the requests in the groups that are larger than MAX_GROUPED_BYTES
@@ -146,10 +146,10 @@ class RequestReader(Admission):
                     self._continue(connection)
             self._run_groups()
 
-    def _take_over(self) -> None:
+    def take_over(self) -> None:
         """Finish the turn of a thread that has lost the baton."""
         self._pipelined = [connection for connection in self._table if connection.in_service]
-        self._turn._finish()
+        self._turn.finish()
         self._end_turn()
 
     def _run_groups(self) -> None:
@@ -432,9 +432,9 @@ class RequestReader(Admission):
             if request.size > MAX_GROUPED_BYTES:
                 self._large_bytes += request.size
         else:
-            self._dispatch(request)
+            self.dispatch(request)
 
-    def _dispatch(self, request: Request) -> None:
+    def dispatch(self, request: Request) -> None:
         """Run a request by itself, here or on the handler pool."""
         channel = self._channel
         if request.header.api_key in self._inline_apis and channel.is_empty() and self._inline.allows(request):

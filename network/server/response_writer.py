@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import os
 import select
 import socket
 from collections import deque
@@ -14,7 +13,7 @@ from operator import call
 from threading import get_ident
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.log._disk import watched
+from odradek.log._disk import awaited, read_through
 from odradek.network.protocol._file_range import FileRange, release_parts
 from odradek.network.server import mute
 from odradek.network.server._baton import Baton, Replaced
@@ -31,7 +30,6 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("network.server.response_writer")
 
-_WARM_CHUNK = 256 << 10
 _SHORT = 1024
 _AWAITS_RESPONSE: Final = mute.MUTED_AND_RESPONSE_PENDING
 _HUNG_UP = getattr(select, "POLLRDHUP", None)
@@ -69,9 +67,9 @@ class ResponseWriter:
     ) -> None:
         self.resume: Callable[[ServerConnection], None]
         """Goes on reading from a connection; set by the processor."""
-        self._dispatch: Callable[[Request], None]
+        self.dispatch: Callable[[Request], None]
         """Set by the processor too."""
-        self._baton = Baton()
+        self.baton = Baton()
         self._table = table
         self._metrics = request_metrics
         self._record = request_metrics.record
@@ -84,11 +82,11 @@ class ResponseWriter:
     @property
     def thread_id(self) -> int:
         """The processor's thread."""
-        return self._baton.holder
+        return self.baton.holder
 
     @thread_id.setter
     def thread_id(self, thread_id: int) -> None:
-        self._baton.holder = thread_id
+        self.baton.holder = thread_id
 
     def __len__(self) -> int:
         """Responses that wait for the processor."""
@@ -96,7 +94,7 @@ class ResponseWriter:
 
     def respond(self, request: Request, kind: int, payload: Any) -> None:
         """Take a response or a throttle marker for a request of this processor."""
-        me, baton = get_ident(), self._baton
+        me, baton = get_ident(), self.baton
         was_away = baton.away.pop(me, None)
         if kind != _AGAIN and (was_away or me == baton.holder):
             try:
@@ -122,7 +120,7 @@ class ResponseWriter:
 
     def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
         """Answer requests of one turn and API with encoded frames. One reading of the clock serves them all."""
-        me, baton = get_ident(), self._baton
+        me, baton = get_ident(), self.baton
         was_away = baton.away.pop(me, None)
         try:
             others = self._send_group(requests, frames, error_codes, was_away is not None or me == baton.holder)
@@ -201,9 +199,9 @@ class ResponseWriter:
         connection: ServerConnection = request.link
         try:
             if kind in (RESUME, _STEP):  # also if the connection has closed, as a request in the handler pool continues
-                self._baton.run(call, payload)
+                self.baton.run(call, payload)
             elif kind == _AGAIN:
-                self._dispatch(request)
+                self.dispatch(request)
             elif connection.request is not request:
                 self._drop(request, kind, payload)
             elif kind == SEND:
@@ -360,7 +358,7 @@ class ResponseWriter:
 
         A thread that loses the baton meanwhile has its successor call `late` with that, and raises `Replaced`.
         """
-        me, baton = get_ident(), self._baton
+        me, baton = get_ident(), self.baton
         baton.absences += 1
         baton.away[me] = connection
         try:
@@ -372,7 +370,7 @@ class ResponseWriter:
             raise Replaced
         return outcome
 
-    def _note_lent(self, connection: ServerConnection) -> None:
+    def note_lent(self, connection: ServerConnection) -> None:
         connection.is_lent = True
         connection.hold |= HOLD_OUTPUT
         self._table.stop_writing(connection)
@@ -382,7 +380,7 @@ class ResponseWriter:
         connection.is_lent = False
         if connection.closed:
             self.forget(connection)
-            self._table._release(connection)
+            self._table.release(connection)
         elif isinstance(outcome, Exception):
             self._close_after(connection, outcome)
         else:
@@ -394,7 +392,7 @@ class ResponseWriter:
         """Read the next file bytes into the page cache on another thread; the loop does not wait for a disk."""
         file_range, position, size = connection.outbox.cold()
         connection.warming = file_range
-        future = self._cold_reads.submit(_read_through, file_range.fd, position, size)
+        future = self._cold_reads.submit(awaited()(read_through), file_range.fd, position, size)
         future.add_done_callback(lambda done: self._call(self._warmed, connection, file_range, done))
 
     def _warmed(self, connection: ServerConnection, file_range: FileRange, done: Future[None]) -> None:
@@ -431,14 +429,3 @@ def _has_hung_up(fd: int) -> bool:
             borrowed.detach()
     except OSError as error:
         return not isinstance(error, BlockingIOError | TimeoutError)
-
-
-def _read_through(fd: int, position: int, size: int) -> None:
-    """Pull a range of a file into the page cache."""
-    buffer = [bytearray(min(size, _WARM_CHUNK))]
-    end = position + size
-    while position < end:
-        count = watched(os.preadv, fd, buffer, position)
-        if count == 0:
-            return
-        position += count

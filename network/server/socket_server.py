@@ -23,7 +23,7 @@ from odradek.network.server.request_metrics import RequestLog, RequestMetrics, n
 from odradek.network.server.server_config import CONTROL_PLANE_QUEUE, ListenerConfig, SocketServerConfig
 
 if TYPE_CHECKING:
-    from odradek.timer._relief import Hold
+    from odradek.log._disk import Block
     from odradek.timer.clock import Clock
     from odradek.timer.metrics import Metrics
 
@@ -223,12 +223,17 @@ class SocketServer:
         for processor in self.processors():
             processor.close_negotiated()
 
-    def relieve(self, hold: Hold | None) -> None:
-        """The `Crew` of its event loops and handler pools."""
+    def relieve(self, hold: Block | None) -> None:
+        """Replace the threads of its event loops and handler pools that a disk has stopped."""
         for plane in self._planes():
-            plane.handlers._relieve(hold)
+            plane.handlers.relieve(hold)
             for processor in plane.processors[:]:
-                processor._relieve(hold)
+                processor.relieve(hold)
+
+    def release_brokers(self, *, followers: bool) -> None:
+        """See `Processor.release_brokers`."""
+        for processor in self.processors():
+            processor.release_brokers(followers=followers)
 
     def progress(self) -> dict[str, object]:
         """For each network thread, a value that changes from one call to the next unless it has stopped serving."""

@@ -30,15 +30,18 @@ class Turn:
     """Used from the processor's thread only. `dispatch` takes a request that its group's handler has declined."""
 
     def __init__(
-        self, handlers: Mapping[int, GroupHandler], table: ConnectionTable, dispatch: Callable[[Request], None]
+        self,
+        handlers: Mapping[int, GroupHandler],
+        table: ConnectionTable,
+        dispatch: Callable[[Request], None],
+        baton: Baton | None = None,
     ) -> None:
         self.groups: dict[int, list[Request]] = {key: [] for key in handlers}
         """By API key. Each list stays the same object, so that connections can refer to it."""
         self._handlers = [(self.groups[key], handler) for key, handler in handlers.items()]
         self._table = table
         self._dispatch = dispatch
-        self._baton = Baton()
-        """Replaced by the processor's."""
+        self._baton = baton or Baton()
         self._declined: deque[Request] = deque()
 
     def run(self) -> None:
@@ -65,9 +68,9 @@ class Turn:
                 self._close(requests)
             elif declined or baton.steps:
                 self._declined.extend(declined)
-                self._finish()
+                self.finish()
 
-    def _finish(self) -> None:
+    def finish(self) -> None:
         """Do what the last handler has left. A thread that takes over finds the rest of it."""
         while self._declined:
             request = self._declined.popleft()
@@ -85,7 +88,7 @@ class Turn:
             request.release_buffer()
             if request.link.request is request:
                 self._table.close(request.link)
-        self._finish()
+        self.finish()
 
 
 def _hand_over(requests: list[Request], declined: Sequence[Request] | None) -> None:

@@ -48,7 +48,7 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
-from odradek.timer._relief import MAX_SPARES
+from odradek.timer._spares import MAX_SPARES
 from tests.support import wire
 from tests.support.cluster import HOST, Cluster
 from tests.support.commands import run

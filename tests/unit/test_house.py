@@ -44,7 +44,7 @@ ORDERS = {
         _sockets protocol sasl tls oauth config_providers client server
     """,
     "log": """
-        topic_partition errors java_values config _disk _stalls background helper_process _limited_process
+        topic_partition errors java_values config _disk _directory _watch background helper_process _limited_process
         records files producers partition cleaner management _remote tools
     """,
     "broker": """

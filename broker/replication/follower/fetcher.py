@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from odradek.broker.config.versions import MetadataVersion
+from odradek.broker.replication._availability import must_stay_out
 from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower._truncation import Truncation
@@ -29,6 +30,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
+from odradek.log._disk import awaited
 from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -214,6 +216,7 @@ class ReplicaFetcher:
 
     # ------------------------------------------------------------------ one round
 
+    @awaited()
     def step(self) -> int:
         """One round. Returns how long to wait before the next one, 0 for not at all."""
         while self._rebuilt:
@@ -327,8 +330,8 @@ class ReplicaFetcher:
         if not state.is_ready(now_ms) or self._traffic.rests(tp, state):
             return None
         log = self._partitions.log_of(*tp)
-        if log is None or ((stalled := log.env.disks.stalled) and log.parent_dir in stalled):
-            return None  # a stalled replica must not join the ISR again
+        if log is None or (log.env.disks.is_slow and must_stay_out(self._partitions.get(tp))):
+            return None
         item = (
             state.topic_id,
             state.fetch_offset,

@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable
 from functools import partial
 
+from odradek.broker.replication._availability import when_free
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, event_of
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import IsrState, LeaderAndIsr, LeaderRecoveryState, PendingExpandIsr
@@ -137,11 +138,11 @@ def _check_front(partition: Partition) -> None:
 
 def _out_of_sync(partition: Partition, log: PartitionLog) -> set[int]:
     """Time in which this broker's disk has kept the followers waiting does not count against them."""
-    environment, disks, directory = partition.environment, log.env.disks, log.parent_dir
-    if not disks.responds(directory):
+    environment, directory = partition.environment, log.env.disks[log.parent_dir]
+    if not directory.responds:
         return set()
     now = environment.clock.wall_ms()
-    lag_ms = environment.lag_time_max_ms + disks.lost_ms(directory, environment.lag_time_max_ms)
+    lag_ms = environment.lag_time_max_ms + directory.lost_ms(environment.lag_time_max_ms)
     end = log.log_end_offset
     out = set()
     for member in partition.isr_state.isr:
@@ -186,7 +187,7 @@ def _submit(partition: Partition, pending: IsrState) -> None:
         partition.topic_id,
         proposal,
         partition.controller_epoch,
-        lambda answer: partition._when_free(partial(_on_answer, partition, pending, answer)),
+        lambda answer: when_free(partition, partial(_on_answer, partition, pending, answer)),
     )
 
 

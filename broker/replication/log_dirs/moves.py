@@ -199,12 +199,9 @@ class LogDirMoves:
         return results
 
     def _attempt(self, tp: TopicPartition, path: str) -> None:
-        disks, source = self._log_manager.env.disks, self._log_manager.directory_of(tp) or ""
-        if not (
-            disks.responds(source)
-            and disks.responds(path)
-            and disks.attempt(source, partial(self._alter_one, tp, path), [tp])
-        ):
+        disks = self._log_manager.env.disks
+        source = disks[self._log_manager.directory_of(tp) or ""]
+        if not (source.responds and disks[path].responds and source.attempt(partial(self._alter_one, tp, path), [tp])):
             raise ApiError(ErrorCode.REQUEST_TIMED_OUT, "a log directory does not respond")
 
     def _alter_one(self, tp: TopicPartition, path: str) -> None:

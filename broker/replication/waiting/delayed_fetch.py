@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import Protocol
 
+from odradek.broker.replication._cold_reads import ColdRead
 from odradek.broker.replication.awaited_followers import SHORT_WAIT_MS, AwaitedFollowers
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import NO_EPOCH, Partition
@@ -49,6 +50,7 @@ class Reads(Protocol):
         update_followers: bool,
         read_before: int = 0,
         earlier: Sequence[LogReadResult | None] | None = None,
+        defers: bool = False,
     ) -> list[tuple[TopicPartition, LogReadResult]]: ...
 
 
@@ -86,13 +88,14 @@ class DelayedFetch(DelayedOperation):
         if self._ends_when_awaited and self._replicas.awaited.is_awaited(params.replica_id):
             return self.force_complete()
         partitions = self._replicas.partitions
+        disks = partitions.availability.disks
         slots, isolation, only_leader = partitions.slots, params.isolation, params.only_leader
         places = zip(self._entries, self._positions)  # noqa: B905  (slow with the keyword)
         for (tp, data), start in places if self._standby is None else chain(places, self._woken(self._standby)):
             if start is None or start.message_offset < 0:
                 continue
-            if partitions._disks.is_holding and partitions._held_in(tp) is not None:
-                if partitions._disks.late_in(tp) is not None:
+            if disks.is_blocking and (directory := partitions.availability.obstacle(tp)) is not None:
+                if tp in directory.late_keys:
                     return self.force_complete()  # its role has changed
                 continue
             slot = slots.get(tp)
@@ -155,9 +158,13 @@ class DelayedFetch(DelayedOperation):
         return LogOffsetMetadata(data.fetch_offset)
 
     def on_complete(self) -> None:
-        results = self._replicas.read_from_log(self._params, self._entries, False, 0, self._earlier)
-        self._earlier = None
-        self._callback(results)
+        earlier, self._earlier = self._earlier, None
+        try:
+            results = self._replicas.read_from_log(self._params, self._entries, False, 0, earlier, True)
+        except ColdRead as cold:
+            cold.finish(self._callback)
+        else:
+            self._callback(results)
 
     def on_expiration(self) -> None:
         metrics = self._replicas.metrics

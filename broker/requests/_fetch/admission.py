@@ -92,7 +92,7 @@ def serve(
         except Exception as error:
             fail_request(request, broker, error)
     share_ns = (_now_ns(requests) - began_ns) // len(requests) if has_quotas else None
-    is_apart = shares and broker.replica_manager._disks.has_several
+    is_apart = shares and broker.replica_manager.disks.has_several
     for read in reads:
         if is_apart:  # a read that hangs then keeps no other waiting
             read.members[0].request.continue_in_turn(partial(_start, broker, read, share_ns))

@@ -6,7 +6,7 @@ Every request keeps its own offsets, errors, acks and timeout.
 from __future__ import annotations
 
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -19,6 +19,7 @@ from odradek.broker.requests._produce.transactions import waits_for_verification
 from odradek.broker.requests.context import BrokerContext
 from odradek.log.partition._leader_appends import Run
 from odradek.log.records.validation import AppendOrigin
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 _CLIENT: Final = AppendOrigin.CLIENT
@@ -76,8 +77,9 @@ def _runs_of(produces: Sequence[Produce]) -> dict[Route, Run]:
 
 def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
     """Write the admitted batches and note the failures; `finish` must follow."""
-    appender, partitions = broker.replica_manager.appender, broker.replica_manager.partitions
-    resignations = partitions._resignations
+    appender = broker.replica_manager.appender
+    availability = appender.availability
+    resignations = availability.resignations
     waits: Waits = []
     for route, run in _runs_of(produces).items():
         # To the partition that the batches were checked for, which a topic of the same name may have replaced since.
@@ -87,10 +89,12 @@ def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
             for produce in filter(run.has_failed, run.aside):
                 produce.failures[route] = appender._result_of(run, produce)
         run.batches.clear()
-    return waits if partitions._resignations == resignations else _fail_late(produces, waits, resignations)
+    if availability.resignations == resignations:
+        return waits
+    return _fail_late(produces, waits, partial(availability.has_resigned, since=resignations))
 
 
-def _fail_late(produces: Sequence[Produce], waits: Waits, resignations: int) -> Waits:
+def _fail_late(produces: Sequence[Produce], waits: Waits, has_resigned: Callable[[TopicPartition], bool]) -> Waits:
     """Fail the partitions that have resigned since, also those that were written before the call that hung.
 
     A coordinator's writes need no such check: they wait for the replicas, which have a new leader.
@@ -99,7 +103,7 @@ def _fail_late(produces: Sequence[Produce], waits: Waits, resignations: int) -> 
     for produce in produces:
         for _, _, _, batches in produce.topics:
             for route in batches:
-                if route.partition is not None and route.partition._resigned_at > resignations:
+                if has_resigned(route.tp):
                     late.add(route)
                     produce.failures.setdefault(route, PartitionAppendResult(ErrorCode.NOT_LEADER_OR_FOLLOWER))
     return [(route, waiters) for route, waiters in waits if route not in late]

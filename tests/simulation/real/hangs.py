@@ -6,7 +6,7 @@ import os
 import threading
 from collections import Counter
 from collections.abc import Callable
-from functools import partial
+from functools import partial, update_wrapper
 from random import Random
 from typing import Any
 
@@ -50,7 +50,7 @@ class Hangs:
                 if getattr(module, name, None) is getattr(threading, name):
                     cluster.patch(module, name, getattr(threads, name))
         for name in ("pread", "preadv", "pwrite", "write", "fsync", "open", "rename", "replace", "mkdir", "unlink"):
-            cluster.patch(os, name, partial(self._call, name, getattr(os, name)))
+            cluster.patch(os, name, update_wrapper(partial(self._call, name, getattr(os, name)), getattr(os, name)))
         cluster.runtime.watchers.append(self._check)
 
     def _call(self, name: str, call: Callable[..., Any], file: Any, *rest: Any, **named: Any) -> Any:
@@ -92,7 +92,7 @@ class Hangs:
         for broker in self._cluster.brokers.values() if self._hangs else ():
             if not (broker.hangs and broker.serving and not broker.process.paused):
                 continue
-            stalled = broker.server.log_manager.env.disks.stalled
+            stalled = {each.path for each in broker.server.log_manager.env.disks.directories if each.state.is_stalled}
             self.counts["stalls"] += len(stalled - self._stalled)
             self._stalled = self._stalled.difference(broker.log_dirs) | stalled
             for part, work in broker.server.socket_server.current_work().items():

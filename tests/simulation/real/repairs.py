@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 from odradek.broker.replication._peers import Peers
 from odradek.controller.config import ControllerConfig
+from odradek.log._directory import State
 from odradek.log.partition._damage import Damage, damage_of, report_damage
 from odradek.log.records.batch import LOG_OVERHEAD
 from odradek.log.records.record import iter_records
@@ -679,6 +680,10 @@ def _damage_everywhere(site, offset, numbers=BROKERS):
         raise InvariantBroken(Invariant.DURABILITY, f"offset {offset} is passed over")
 
 
+def _block(site, log):
+    site.patch(log.env.disks[log.parent_dir], "state", State(is_blocked=True))
+
+
 @script
 def a_leader_does_not_resign_for_a_replica_with_the_same_damage_whose_disk_hangs(site):
     _begin(site, 2)
@@ -686,7 +691,7 @@ def a_leader_does_not_resign_for_a_replica_with_the_same_damage_whose_disk_hangs
     site.wait_in_sync()
     before = site.cluster.state_of(EVENTS)
     follower = next(each for each in BROKERS if each != before.leader)
-    site.patch(site.log(follower).env.disks, "responds", lambda directory: False)
+    _block(site, site.log(follower))
     for listener in site.log(before.leader).env.damage_listeners:
         listener(EVENTS)
     site.cluster.runtime.run_for(1_000)
@@ -698,7 +703,7 @@ def a_leader_does_not_resign_for_a_replica_with_the_same_damage_whose_disk_hangs
 def a_leader_does_not_resign_for_an_intact_replica_whose_disk_hangs(site):
     _begin(site, 2)
     for follower in (2, 3):
-        site.patch(site.log(follower).env.disks, "responds", lambda directory: False)
+        _block(site, site.log(follower))
     site.flip(1, EVENTS, 0)
     _scrub(site, EVENTS, 1)
     site.cluster.runtime.run_for(1_000)

@@ -110,15 +110,18 @@ class SimServer:
         self._processor.close_negotiated()
 
     def relieve(self, hold: Any) -> None:
-        self._pool._relieve(hold)
-        self._processor._relieve(hold)
+        self._pool.relieve(hold)
+        self._processor.relieve(hold)
+
+    def release_brokers(self, *, followers: bool) -> None:
+        self._processor.release_brokers(followers=followers)
 
     def progress(self) -> dict[str, object]:
         return {}  # `hangs.py` has a far shorter limit
 
     def current_work(self) -> dict[str, int]:
         """For each part that has work, a number that changes when it gets on."""
-        baton = self._processor._writer._baton
+        baton = self._processor._writer.baton
         found = {"event loop": baton.absences} if baton.away else {}
         return found if self._channel.is_empty() else {**found, "handler pool": self._pool._spares.taken}
 

@@ -11,12 +11,13 @@ import pytest
 
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.requests._stall_gate import StallGate
-from odradek.log._disk import CALLS, watched
-from odradek.log._stalls import CHECK_MS, MAX_LATE_KEYS, DiskWatch
+from odradek.log._directory import CHECK_MS, MAX_LATE_KEYS, State
+from odradek.log._disk import CALLS, awaited, watched
+from odradek.log._watch import DiskWatch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages import leader_and_isr, stop_replica
-from odradek.timer._relief import MAX_SPARES
+from odradek.timer._spares import MAX_SPARES
 from odradek.timer.clock import SystemClock
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.worker import Workers
@@ -29,17 +30,23 @@ TIMEOUT_MS = 1_000
 @pytest.fixture
 def watch(tmp_path):
     watch = DiskWatch(SystemClock())
-    watch.a, watch.b = str(tmp_path / "data"), str(tmp_path / "data-2")
-    watch.watch([watch.a, watch.b], TIMEOUT_MS)
+    watch.watch([str(tmp_path / "data"), str(tmp_path / "data-2")], TIMEOUT_MS)
+    watch.a, watch.b = watch.directories
     yield watch
     watch.shutdown()
 
 
 @contextlib.contextmanager
-def hanging(directory):
+def hanging(directory, is_awaited=False, name="fsync"):
     """Yields the id of a thread that is in a call on the directory."""
     began, over = threading.Event(), threading.Event()
-    thread = threading.Thread(target=watched, args=(lambda _: began.set() or over.wait(), f"{directory}/file"))
+
+    def call(_):
+        began.set()
+        over.wait()
+
+    call.__name__ = name
+    thread = threading.Thread(target=awaited()(watched) if is_awaited else watched, args=(call, f"{directory.path}/f"))
     thread.start()
     began.wait()
     try:
@@ -54,52 +61,101 @@ def check(watch, ms):
         watch.check()
 
 
+def stuck_threads(watch):
+    """The returned list is what a crew reports at each check."""
+    threads = []
+    watch.crews.append(lambda block: block and threads and block(threads))
+    return threads
+
+
 def test_a_directory_is_slow_then_stalled_and_recovers(watch):
-    with hanging(watch.b) as thread:
+    with hanging(watch.b, is_awaited=True) as thread:
         check(watch, 200)
-        assert watch.slow == {}
+        assert watch.b.state == State()
         check(watch, 100)
-        assert (watch.slow, watch.stalled, watch.is_holding) == ({watch.b: 200}, set(), False)
+        assert watch.b.state == State(200, f"fsync of {watch.b.path}/f has lasted 200 ms", 200)
         check(watch, TIMEOUT_MS - 200)
-        assert watch.stalled == {watch.b}
-        assert (watch.responds(watch.a), watch.responds(watch.b)) == (True, False)
+        assert watch.b.state.is_stalled
+        assert (watch.a.responds, watch.b.responds, watch.is_blocking) == (True, False, False)
     check(watch, 100)
-    assert (watch.slow, watch.stalled) == ({}, set())
-    assert (f"{watch.b}/file", thread) not in [call[1:] for call in CALLS.copy().values()]
+    assert watch.b.state == State()
+    assert thread not in [call[2] for call in CALLS.copy().values()]
 
 
-def test_only_the_directory_of_a_stuck_thread_is_held_and_only_during_its_call(watch):
-    with hanging(watch.a), hanging(watch.b):  # flushes, say
-        with hanging(watch.a) as stuck:
-            check(watch, 300)
-            watch.hold([stuck])
-            assert watch.held == {watch.a}
-            check(watch, 500)
+def test_background_work_stalls_a_directory_only_by_the_time_that_a_request_waits_behind_it(watch):
+    stuck = stuck_threads(watch)
+    with hanging(watch.a):
+        check(watch, 45 * TIMEOUT_MS)
+        assert (watch.a.responds, watch.a.lost_ms(60_000), watch.has_hung_call) == (True, 0, True)
+        stuck.append(0)  # an event loop that is merely busy
+        check(watch, 300)
+        assert (watch.a.state.is_blocked, watch.a.state.is_stalled) == (True, False)
+        stuck.clear()
         check(watch, 100)
-        assert not watch.is_holding
+        assert watch.a.responds
+        stuck.append(0)
+        check(watch, TIMEOUT_MS + 100)
+        assert watch.a.state.is_stalled
+
+
+def test_only_the_directory_of_a_stuck_thread_is_blocked_and_only_during_its_call(watch):
+    stuck = stuck_threads(watch)
+    with hanging(watch.a), hanging(watch.b):  # flushes, say
+        with hanging(watch.a, is_awaited=True) as thread:
+            stuck.append(thread)
+            check(watch, 300)
+            stuck.append(0)  # behind its lock
+            check(watch, 500)
+            assert (watch.a.state.is_blocked, watch.b.state.is_blocked) == (True, False)
+        stuck.clear()
+        check(watch, 100)
+        assert not watch.is_blocking
     check(watch, 100)
-    assert (watch.lost_ms(watch.a, 60_000), watch.lost_ms(watch.b, 60_000)) == (800, 0)
+    assert (watch.a.lost_ms(60_000), watch.b.lost_ms(60_000)) == (800, 0)
+
+
+def test_a_hung_read_of_old_records_blocks_nothing_and_keeps_only_followers_away(watch):
+    stuck_threads(watch).append(0)
+    with hanging(watch.a, is_awaited=True, name="pread") as thread:
+        watch.a.readers.add(thread)
+        check(watch, 1_100)
+        assert not watch.is_blocking
+        assert [watch.a.takes_read(of_follower=each) for each in (False, True)] == [True, False]
+        assert watch.b.takes_read(of_follower=True)
 
 
 def test_attempts_that_are_given_up_run_later_and_in_order(watch, monkeypatch):
     over, done = threading.Event(), []
     watch.start()
-    assert not watch.attempt(watch.a, lambda: watched(lambda _: over.wait(), watch.a), ["x"], lambda: done.append(1))
-    assert not watch.attempt(watch.a, lambda: done.append(2), ["x", "y"])
+    assert not watch.a.attempt(lambda: watched(lambda _: over.wait(), watch.a.path), ["x"], lambda: done.append(1))
+    assert not watch.a.attempt(lambda: done.append(2), ["x", "y"])
     # From here on no attempt runs out of patience, however loaded the machine is.
-    monkeypatch.setattr(watch, "_clock", SimpleNamespace(monotonic_ms=lambda: 0, wait=watch._clock.wait))
-    assert watch.attempt(watch.b, lambda: done.append(0), ["z"])
+    monkeypatch.setattr(watch, "clock", SimpleNamespace(monotonic_ms=lambda: 0, wait=watch.clock.wait))
+    assert watch.b.attempt(lambda: done.append(0), ["z"])
     assert [watch.late_in(key) for key in "xyz"] == [watch.a, watch.a, None]
     over.set()
-    eventually(lambda: not watch.is_holding)
+    eventually(lambda: not watch.is_blocking)
     assert done == [0, 1, 2]
     with pytest.raises(ZeroDivisionError):
-        watch.attempt(watch.a, lambda: 1 // 0, [])
+        watch.a.attempt(lambda: 1 // 0)
+
+
+def test_work_for_a_taken_lock_keeps_its_order_and_waits_for_no_other_lock(watch):
+    hung, busy, done = threading.Lock(), threading.Lock(), []
+    with hanging(watch.a), hung:
+        check(watch, 300)
+        watch.a.when_free(lambda: done.append("hung"), hung)
+        with busy:
+            watch.a.when_free(lambda: done.append(1), busy)
+        watch.b.when_free(lambda: done.append(2), busy)  # its partition has moved
+        eventually(lambda: len(done) == 2)
+    eventually(lambda: not watch.deferred)
+    assert done == [1, 2, "hung"]
 
 
 def test_control_requests_for_a_directory_with_a_full_queue_are_left_to_be_repeated(watch):
     partitions, over = Partitions(lambda *_: True), threading.Event()
-    partitions._disks = watch
+    partitions.availability.disks = watch
     gate = StallGate(SimpleNamespace(replica_manager=SimpleNamespace(partitions=partitions)))
 
     def refused(topic):
@@ -120,18 +176,18 @@ def test_control_requests_for_a_directory_with_a_full_queue_are_left_to_be_repea
     try:
         for _ in range(10):
             assert refused("late") == 0
-            assert not watch.attempt(watch.a, lambda: watched(lambda _: over.wait(), watch.a), keys)
+            assert not watch.a.attempt(lambda: watched(lambda _: over.wait(), watch.a.path), keys)
         assert (refused("late"), refused("other")) == (2, 0)
     finally:
         over.set()
-    eventually(lambda: not watch.is_holding)
-    assert watch.has_room(watch.a)
+    eventually(lambda: not watch.is_blocking)
+    assert watch.a.has_room
 
 
 def test_an_executor_gets_a_bounded_number_of_spare_threads_and_gives_them_back(watch):
     workers, over, done = Workers(), threading.Event(), threading.Event()
     executor = ThreadExecutor("test", 1, workers)
-    executor._allow_spares()
+    executor.allow_spares()
     watch.crews.append(workers.relieve)
     try:
         with hanging(watch.a):
@@ -143,17 +199,17 @@ def test_an_executor_gets_a_bounded_number_of_spare_threads_and_gives_them_back(
             eventually(lambda: watch.check() and len(list(workers)) > MAX_SPARES)
             check(watch, 1_000)
             assert len(list(workers)) == 1 + MAX_SPARES
-            assert watch.held == {watch.a}
+            assert watch.a.responds  # it is background work
     finally:
         over.set()
     eventually(lambda: watch.check() and len(list(workers)) == 1)
     assert executor.shutdown(TIMEOUT_S * 1000)
 
 
-def test_an_executor_that_is_merely_busy_gets_no_spare_threads_and_holds_nothing(watch):
+def test_an_executor_that_is_merely_busy_gets_no_spare_threads(watch):
     workers, arrived, orders = Workers(), queue.SimpleQueue(), [queue.SimpleQueue() for _ in range(2)]
     executor = ThreadExecutor("test", 2, workers)
-    executor._allow_spares()
+    executor.allow_spares()
     watch.crews.append(workers.relieve)
 
     def work(order):
@@ -171,7 +227,7 @@ def test_an_executor_that_is_merely_busy_gets_no_spare_threads_and_holds_nothing
                 for _ in orders:
                     arrived.get()
                 watch.check()
-                assert (len(list(workers)), watch.held) == (2, set())
+                assert len(list(workers)) == 2
                 for order in orders:
                     order.put(True)
     finally:

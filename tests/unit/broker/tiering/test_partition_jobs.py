@@ -10,6 +10,7 @@ from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.partition_jobs import BRIEF_WAIT_MS, FirstLooks, PartitionJobs, Shared
 from odradek.broker.replication._completeness import StoreWait
 from odradek.broker.replication.partition import Partition
+from odradek.log._directory import State
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.worker import Workers
@@ -144,11 +145,11 @@ def hanging(partition):
     has_begun.wait()
     disks = log.env.disks
     disks.watch([log.parent_dir], 10**6)
-    disks.slow, disks.held = {log.parent_dir: 1_000}, frozenset([log.parent_dir])
+    disks.is_slow, disks[log.parent_dir].state = True, State(slow_ms=1_000, is_blocked=True)
     try:
         yield
     finally:
-        disks.slow, disks.held = {}, frozenset()
+        disks.is_slow, disks[log.parent_dir].state = False, State()
         has_ended.set()
         thread.join()
         disks.drain()

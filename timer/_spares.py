@@ -1,24 +1,15 @@
-"""Spare threads for a pool whose own are all stuck behind a disk."""
+"""Spare threads for a pool whose own are all stuck."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
 from typing import Final
 
 MAX_SPARES: Final = 32
 """Of one pool or event loop."""
 
-Hold = Callable[[Collection[int | None]], None]
-"""Takes the ids of stuck threads, and keeps further requests away from the disk that they wait for."""
-Crew = Callable[[Hold | None], None]
-"""Called at every check of the disks, with None while no disk is slow. Replaces stuck threads; must not block."""
-
 
 class Spares:
-    """The pool counts the work that its threads take in `taken`. Lock-free: any change of it is progress.
-
-    A pool may be merely busy, so it holds a disk only when its first spares are stuck too.
-    """
+    """The pool counts the work that its threads take in `taken`. Lock-free: any change of it is progress."""
 
     __slots__ = ("_seen", "count", "taken")
 

@@ -1,0 +1,69 @@
+"""Reads that may wait for a disk. A reader thread of the log directory makes them, without the partition's lock."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from odradek.broker.replication._availability import Busy
+from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.results import FetchParams, LogReadResult
+from odradek.log._directory import Directory
+from odradek.log._disk import read_through
+from odradek.log.partition.fetch_data import FetchDataInfo
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.topic_partition import TopicPartition
+
+Results = list[tuple[TopicPartition, LogReadResult]]
+
+_SEARCHED_BYTES = 8 << 10
+"""The search for a range's first batch has read so much of it."""
+
+
+class ColdRead(Exception):
+    """The read has to be made by a reader of `directory`."""
+
+    results: Results
+    """Of a fetch: what it has read so far."""
+    read_rest: Callable[[], Results]
+
+    def __init__(self, directory: Directory) -> None:
+        self.directory = directory
+
+    def finish(self, then: Callable[[Results], None]) -> None:
+        """Go on with the fetch, from directory to directory. The last reader calls `then` with all results."""
+
+        def read() -> None:
+            try:
+                results = self.results + self.read_rest()
+            except ColdRead as following:
+                following.results[:0] = self.results
+                following.finish(then)
+            else:
+                then(results)
+
+        self.directory.read(read)
+
+
+def read_cold(
+    partition: Partition, log: PartitionLog, params: FetchParams, offset: int, max_bytes: int, min_one: bool
+) -> FetchDataInfo:
+    """`log.read`, and the records are in the page cache afterwards. Call under the partition's lock, which it releases.
+
+    Raises `ColdRead` on another thread than a reader, and if the partition has changed meanwhile; or `Busy`.
+    """
+    directory = log.env.disks.of(log.local.directory)
+    if not directory.is_reader():
+        raise ColdRead(directory) if directory.takes_read(of_follower=params.replica_id >= 0) else Busy
+    before, info = (log, partition.truncations, partition.leader_epoch), None
+    partition.lock.release()
+    try:
+        info = log.read(offset, max_bytes, params.isolation, min_one)
+        if (records := info.records).size > _SEARCHED_BYTES:
+            log.reading(lambda: read_through(records.fd, records.position, records.size))
+        return info
+    finally:
+        partition.lock.acquire()
+        if before != (partition.log, partition.truncations, partition.leader_epoch):
+            if info is not None:
+                info.records.release()
+            raise ColdRead(directory)  # also in place of an error, which the change may have caused
