@@ -61,7 +61,7 @@ $(VENV)/bin/python:
 	@$(PYTHON) -c 'import venv, ensurepip' 2>/dev/null || { echo "odradek: $(PYTHON) has no venv module; on Debian: apt-get install python3-venv"; exit 1; }
 	$(PYTHON) -m venv $(VENV)
 
-BUILT_FROM := pyproject.toml hatch_build.py log/records/_walk.c
+BUILT_FROM := pyproject.toml hatch_build.py log/records/_walk.c log/records/_bulk.c
 
 $(VENV)/.dev: $(VENV)/bin/python $(BUILT_FROM)
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'

@@ -7,16 +7,13 @@ from itertools import filterfalse
 from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Final
 
+from odradek.broker.coordinator._stored_records import StoredBatches
 from odradek.broker.coordinator.batch_verification import Ask, Errors, Question
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch, VerifiedAppend, Write
 from odradek.broker.replication.waiting.delayed_appends import _waiters_of
-from odradek.log.errors import CorruptRecordError
-from odradek.log.partition._damage import damage_of, suspect
 from odradek.log.partition._leader_appends import Run
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records._stored_checks import verified
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -131,7 +128,7 @@ class InternalTopic:
         log = self._log(partition)
         if log is None:
             raise LookupError(f"{self.name}-{partition} has no local log")
-        yield from read_batches(log, buffer_bytes)
+        return read_batches(log, buffer_bytes)
 
     def is_committed(self, partition: int) -> bool:
         log = self._log(partition)
@@ -175,28 +172,4 @@ def read_batches(log: PartitionLog, chunk_bytes: int) -> Iterator[Batch]:
 
     Raises CorruptRecordError, and EOFError when the log gives nothing before its end: the load is not complete then.
     """
-    position, end = log.log_start_offset, log.log_end_offset
-    if damage := damage_of(log):
-        raise CorruptRecordError(f"{log.topic_partition} is damaged at {damage[0]}")
-    while position < end:
-        found = log.read(position, chunk_bytes, min_one_message=True)
-        base = found.fetch_offset_metadata.segment_base_offset
-        later = log.local.segments.higher(base)
-        offsets = range(base, later.base_offset if later else log.log_end_offset)
-        try:
-            batches = list(verified(iter_entries(found.records.read()), offsets))
-        except CorruptRecordError:
-            suspect(log, base)
-            raise
-        finally:
-            found.records.release()
-        following = position
-        # The last of several is read again, so that the batch behind it can show whether its offset is right.
-        for batch in batches[:-1] or batches:
-            yield batch
-            following = batch.last_offset + 1
-        if following <= position:
-            raise EOFError(
-                f"the records of {log.topic_partition} end at offset {position}, before its log end offset {end}"
-            )
-        position = following
+    return StoredBatches(log, chunk_bytes)

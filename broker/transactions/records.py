@@ -15,6 +15,7 @@ KEY_VERSION = 0
 VALUE_VERSION = 0
 TAGGED_VALUE_VERSION = 1
 """Has the tagged fields that transaction version 2 needs after a failover."""
+_STATES = {int(state): state for state in TransactionState}
 
 
 class UnknownKeyVersionError(Exception):
@@ -56,34 +57,37 @@ def decode(key: bytes, value: bytes | None) -> StoredTransaction:
 
     Raises UnknownKeyVersionError for a key of a later version, ProtocolError for bytes that do not parse.
     """
+    if value is None:
+        return StoredTransaction(_decode_key(key), None)
+    metadata = _decode_metadata(key, value)
+    return StoredTransaction(metadata.transactional_id, metadata)
+
+
+def _decode_key(key: bytes) -> str:
     if int.from_bytes(key[:2], "big", signed=True) != KEY_VERSION:
         raise UnknownKeyVersionError(key[:2].hex())
-    transactional_id = TransactionLogKey.decode_versioned(key).transactional_id
-    if value is None:
-        return StoredTransaction(transactional_id, None)
+    if len(key) < 0x8000 and key[2:4] == (len(key[4:])).to_bytes(2) and (name := key[4:]).isascii():
+        return name.decode()
+    return TransactionLogKey.decode_versioned(key).transactional_id
+
+
+def _decode_metadata(key: bytes, value: bytes) -> TransactionMetadata:
+    transactional_id = _decode_key(key)
     stored = TransactionLogValue.decode_versioned(value)
-    try:
-        state = TransactionState(stored.transaction_status)
-    except ValueError as error:
-        raise ProtocolError(f"the transaction of {transactional_id!r}: {error}") from None
+    if (state := _STATES.get(stored.transaction_status)) is None:
+        raise ProtocolError(f"the transaction of {transactional_id!r} has unknown state {stored.transaction_status}")
     metadata = TransactionMetadata(
-        transactional_id=transactional_id,
-        producer_id=stored.producer_id,
-        timeout_ms=stored.transaction_timeout_ms,
-        producer_epoch=stored.producer_epoch,
-        state=state,
-        partitions={
-            TopicPartition(entry.topic, partition)
-            for entry in stored.transaction_partitions or ()
-            for partition in entry.partition_ids
-        },
-        start_timestamp=stored.transaction_start_timestamp_ms,
-        last_update_timestamp=stored.transaction_last_update_timestamp_ms,
-        last_producer_id=stored.previous_producer_id,
-        next_producer_id=stored.next_producer_id,
-        transaction_version=stored.client_transaction_version,
+        transactional_id, stored.producer_id, stored.transaction_timeout_ms, stored.producer_epoch
     )
-    return StoredTransaction(transactional_id, metadata)
+    metadata.state = state
+    metadata.start_timestamp = stored.transaction_start_timestamp_ms
+    metadata.last_update_timestamp = stored.transaction_last_update_timestamp_ms
+    metadata.last_producer_id = stored.previous_producer_id
+    metadata.next_producer_id = stored.next_producer_id
+    metadata.transaction_version = stored.client_transaction_version
+    for entry in stored.transaction_partitions or ():
+        metadata.partitions.update(TopicPartition(entry.topic, partition) for partition in entry.partition_ids)
+    return metadata
 
 
 def _by_topic(partitions: Iterable[TopicPartition]) -> list[PartitionsSchema]:

@@ -8,18 +8,21 @@ looked up, and a change whose epoch is over ends with NOT_COORDINATOR.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
+from operator import itemgetter
 
+from odradek.broker.coordinator._stored_records import scans_of
 from odradek.broker.coordinator.append_errors import Caller, told
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, CoordinatorLog
 from odradek.broker.coordinator.ownership import Owned, Ownership
 from odradek.broker.internal_topic_names import TRANSACTION_TOPIC, partition_for
 from odradek.broker.transactions import records
 from odradek.broker.transactions.config import TransactionConfig
+from odradek.broker.transactions.records import _decode_metadata
 from odradek.broker.transactions.state import MAY_EXPIRE, PREPARED, TransactionMetadata, TransactionState, Transition
 from odradek.log.producers.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.records.batch import HEADER_SIZE
-from odradek.log.records.record import BatchBuilder, Record, iter_records
+from odradek.log.records.record import BatchBuilder
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
@@ -30,6 +33,7 @@ Ids = dict[str, TransactionMetadata]
 
 # A tombstone's lengths and deltas stay below this, besides its key.
 _TOMBSTONE_OVERHEAD = 40
+_KEY_AND_VALUE = itemgetter(1, 2)
 
 
 class TransactionStateManager:
@@ -95,7 +99,7 @@ class TransactionStateManager:
         started = self._clock.monotonic_ms()
         loaded: Ids = {}
         try:
-            for record in self._read(partition):
+            for record in self._last_values(partition).items():
                 _take(loaded, partition, record)
         except Exception:
             self._ownership.abandon_load(partition, epoch)
@@ -116,12 +120,12 @@ class TransactionStateManager:
         )
         return [metadata for metadata in loaded.values() if metadata.state in PREPARED]
 
-    def _read(self, partition: int) -> Iterator[Record]:
-        if not self._log.is_local(partition):
-            return
-        for batch in self._log.read(partition, self._config.load_buffer_bytes):
-            if not batch.is_control:
-                yield from iter_records(batch)
+    def _last_values(self, partition: int) -> dict[bytes | None, bytes | None]:
+        last: dict[bytes | None, bytes | None] = {}
+        if self._log.is_local(partition):
+            for found in scans_of(self._log.read(partition, self._config.load_buffer_bytes)):
+                last.update(map(_KEY_AND_VALUE, found.data_records()))
+        return last
 
     def unload(self, partition: int, epoch: int | None) -> bool:
         """Forget the partition unless a later epoch was seen. None means the replica was deleted."""
@@ -282,17 +286,15 @@ class TransactionStateManager:
                 del owned.loaded[metadata.transactional_id]
 
 
-def _take(loaded: Ids, partition: int, record: Record) -> None:
-    """Let one record of the log have its effect."""
-    if record.key is None:
-        logger.warning("%s-%d has a record without a key at offset %d", TRANSACTION_TOPIC, partition, record.offset)
-        return
-    try:
-        stored = records.decode(bytes(record.key), None if record.value is None else bytes(record.value))
-    except records.UnknownKeyVersionError as unknown:
-        logger.warning("%s-%d: unknown key version %s skipped", TRANSACTION_TOPIC, partition, unknown)
-        return
-    if stored.metadata is None:
-        loaded.pop(stored.transactional_id, None)
-    else:
-        loaded[stored.transactional_id] = stored.metadata
+def _take(loaded: Ids, partition: int, record: tuple[bytes | None, bytes | None]) -> None:
+    """Decode the last record of a key."""
+    key, value = record
+    if key is None:
+        logger.warning("%s-%d has a record without a key", TRANSACTION_TOPIC, partition)
+    elif value is not None:
+        try:
+            metadata = _decode_metadata(key, value)
+        except records.UnknownKeyVersionError as unknown:
+            logger.warning("%s-%d: unknown key version %s skipped", TRANSACTION_TOPIC, partition, unknown)
+        else:
+            loaded[metadata.transactional_id] = metadata

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import chain
 
 from odradek.log.cleaner.cleanable import LogToClean
 from odradek.log.cleaner.output import new_cleaned_segment, open_cleaned_segment, split_live_segment
@@ -17,6 +18,7 @@ from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.segment import LogSegment, SegmentOffsetOverflowError
 from odradek.log.partition._damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records._bulk import HEADERS
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.topic_partition import TopicPartition
@@ -34,7 +36,7 @@ def run_here(plan: CleaningPlan, progress: Progress, replace: Replace) -> tuple[
 class Cleaner:
     """Cleans logs with one offset map of `map_memory` bytes, filled up to `load_factor`.
 
-    `check(tp)` raises LogCleaningAbortedError when the cleaning must stop; it is asked before every batch. `throttle`
+    `check(tp)` raises LogCleaningAbortedError when the cleaning must stop; it is asked after every read. `throttle`
     is told how many bytes are read or written, and may wait. `run` does the passes.
     """
 
@@ -119,4 +121,5 @@ class Cleaner:
         following = log.local.segments.higher(segment.base_offset)
         offsets = range(segment.base_offset, log.log_end_offset if following is None else following.base_offset)
         progress = partial(self._progress, log)
-        return _read_segment(segment.records, range(segment.size), offsets, self._io_buffer_size, progress)
+        found = _read_segment(segment.records, range(segment.size), offsets, HEADERS, self._io_buffer_size, progress)
+        return chain.from_iterable(found)

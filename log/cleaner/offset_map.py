@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import mmap
-from hashlib import md5
+from array import array
+from collections.abc import Sequence
+from operator import ge
 
-_HASH_SIZE = 16
+from odradek.log.records._bulk import native
+
 SLOT_SIZE = 24
-"""MD5 of the key (16 bytes) and the offset (8)."""
-_EMPTY = bytes(_HASH_SIZE)
+"""The memory for each key: 8 bytes in the table, and the rest for an entry of 12 bytes plus the key."""
+_MIN_ENTRY_BYTES = 1 << 20
 
 
 class OffsetMap:
-    """An open-addressing hash table in one buffer of `memory` bytes. Keys with the same MD5 are taken to be equal.
-
-    A slot is free when its hash is all zeros, which no key of this world has. Raises MemoryError.
-    """
+    """A hash table of whole keys in `memory` bytes, so it holds fewer long keys than short ones. Raises MemoryError."""
 
     def __init__(self, memory: int) -> None:
         self.slots = memory // SLOT_SIZE
@@ -24,48 +24,49 @@ class OffsetMap:
         # Pages that no key is in take no memory: a bytearray would write zeros to all, and of a shared mapping those
         # would be there too that are only looked at.
         try:
-            self._table = mmap.mmap(-1, self.slots * SLOT_SIZE, flags=mmap.MAP_PRIVATE)
+            self._table = memoryview(mmap.mmap(-1, self.slots * 8, flags=mmap.MAP_PRIVATE)).cast("Q")
         except OSError as error:
             # No fault of a disk, for which it would be taken.
             raise MemoryError(
                 f"cannot allocate {memory} bytes for the cleaner's offset map; reduce log.cleaner.dedupe.buffer.size, "
                 f"the total for all cleaner threads ({error})"
             ) from error
+        self._entries = bytearray()
+        self._max_entry_bytes = max(memory - self._table.nbytes, _MIN_ENTRY_BYTES)
         self.size = 0
         self.latest_offset = -1
         """The offset up to which keys have been entered."""
 
     def put(self, key: bytes, offset: int) -> None:
         """Notes that `key` occurs at `offset`, which is above all offsets before. Raises ValueError when full."""
-        if self.size >= self.slots:
+        if not self.put_all([bytes(key)], array("q", [offset]), self.slots):
             raise ValueError("the offset map is full")
-        digest = md5(key, usedforsecurity=False).digest()
-        at, known = self._find(digest)
-        table = self._table
-        if not known:
-            self.size += 1
-            table[at : at + _HASH_SIZE] = digest
-        table[at + _HASH_SIZE : at + SLOT_SIZE] = offset.to_bytes(8, "big")
-        self.latest_offset = offset
+
+    def put_all(self, keys: list[bytes | None], offsets: Sequence[int], limit: int) -> int:
+        """`put` while the map has fewer than `limit` keys, and room. Returns how many of `keys` it has passed.
+
+        `offsets` is a buffer of 64-bit numbers.
+        """
+        passed, added = native.put_keys(
+            self._table, self._entries, keys, offsets, limit - self.size, self._max_entry_bytes
+        )
+        self.size += added
+        entered = (offsets[index] for index in reversed(range(passed)) if keys[index] is not None)
+        self.latest_offset = next(entered, self.latest_offset)
+        return int(passed)
 
     def get(self, key: bytes) -> int:
         """The last offset of `key`, or -1."""
-        at, known = self._find(md5(key, usedforsecurity=False).digest())
-        return int.from_bytes(self._table[at + _HASH_SIZE : at + SLOT_SIZE], "big") if known else -1
+        return self._find([bytes(key)])[0]
 
-    def _find(self, digest: bytes) -> tuple[int, bool]:
-        """(position of the slot, whether the key is there); without the key, the free slot where it would go."""
-        table, slots = self._table, self.slots
-        for attempt in range(slots + _HASH_SIZE):
-            # Twelve more hash functions come free: the digest read at another place. After them, step by step.
-            start = min(attempt, 12)
-            value = int.from_bytes(digest[start : start + 4], "big", signed=True)
-            value = 0 if value == -(2**31) else abs(value)
-            at = (value + max(0, attempt - 12)) % slots * SLOT_SIZE
-            found = table[at : at + _HASH_SIZE]
-            if found == digest:
-                return at, True
-            if found == _EMPTY:
-                return at, False
-        # Reachable only for a key that is absent from a full map.
-        return 0, False
+    def are_newest(self, keys: list[bytes | None], offsets: Sequence[int]) -> bytearray:
+        """For each record, 0 if its key has a later offset and 1 otherwise."""
+        return bytearray(map(ge, offsets, self._find(keys)))
+
+    def _find(self, keys: list[bytes | None]) -> memoryview:
+        return memoryview(native.find_keys(self._table, self._entries, keys)).cast("q")
+
+    @property
+    def utilization(self) -> float:
+        """How full the table or the memory for keys is, whichever is fuller."""
+        return min(1.0, max(self.size / self.slots, len(self._entries) / self._max_entry_bytes))

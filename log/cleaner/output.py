@@ -12,6 +12,7 @@ from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError, delete_segment_files
 from odradek.log.partition.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records._bulk import Scan
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
 from odradek.log.topic_partition import TopicPartition
@@ -30,6 +31,38 @@ def write_batch(target: LogSegment, batch: RecordBatch | LegacyBatch, data: Buff
     if last - target.base_offset > MAX_RELATIVE_OFFSET:
         raise SegmentOffsetOverflowError(target.base_offset, last)
     target.append(first, last, batch.max_timestamp, last, data)
+
+
+def _write_all(target: LogSegment, found: Scan, kept: Iterable[tuple[int, bytes | memoryview]]) -> int:
+    """`write_batch` for the remains of a scan's batches, by their indexes. Returns the bytes written.
+
+    The batches between two index entries share one write.
+    """
+    size, interval = target.size, target.config.index_interval_bytes
+    parts: list[bytes | memoryview] = []
+    first = last = timestamp = offset_of_timestamp = -1
+    unindexed = target.bytes_since_last_index_entry
+
+    def flush() -> None:
+        if parts:
+            target.append(first, last, timestamp, offset_of_timestamp, b"".join(parts))
+            parts.clear()
+
+    for index, data in kept:
+        if unindexed > interval or isinstance(data, bytes):
+            flush()
+            write_batch(target, found.batch(index), data)
+            unindexed = target.bytes_since_last_index_entry
+            continue
+        last = found.last_offsets[index]
+        if not parts:
+            first, timestamp = found.first_offsets[index], -1
+        if found.max_timestamps[index] > timestamp:
+            timestamp, offset_of_timestamp = found.max_timestamps[index], last
+        parts.append(data)
+        unindexed += len(data)
+    flush()
+    return target.size - size
 
 
 def new_cleaned_segment(

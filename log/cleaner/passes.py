@@ -7,24 +7,23 @@ from __future__ import annotations
 
 import os
 import zlib
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 
 from odradek.log.cleaner.offset_map import OffsetMap
-from odradek.log.cleaner.output import new_cleaned_segment, write_batch
+from odradek.log.cleaner.output import _write_all, new_cleaned_segment
 from odradek.log.cleaner.plan import CleaningPlan, DirtySegment, SourceSegment, group_segments
 from odradek.log.cleaner.survivors import CleanerStats, RetentionRules
 from odradek.log.cleaner.transactions import CleanedTransactions
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files._bulk_reads import scan_file
 from odradek.log.files._seals import UNKNOWN, read_seal
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.segment import LogSegment, delete_segment_files
-from odradek.log.records._stored_checks import verified
-from odradek.log.records.batch import ATTRIBUTES_OFFSET, RecordBatch
-from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
-from odradek.log.records.old_formats import LegacyBatch, iter_entries
-from odradek.log.records.record import iter_keys
+from odradek.log.records._bulk import IN_TRANSACTION, KEYS, Scan
+from odradek.log.records.batch import RecordBatch
 
 Progress = Callable[[int], None]
 """Told how many bytes are read or written, 0 before files are touched by their names, which may be another's once the
@@ -34,30 +33,32 @@ Replace = Callable[[int, Sequence[int]], None]
 
 
 def _read_segment(
-    records: FileRecords, positions: range, offsets: range, read_bytes: int, progress: Progress
-) -> Iterator[RecordBatch | LegacyBatch]:
-    """The verified batches that fill `positions`. Raises CorruptRecordError, since what is not read is not kept."""
+    records: FileRecords, positions: range, offsets: range, depth: int, read_bytes: int, progress: Progress
+) -> Iterator[Scan]:
+    """The verified batches that fill `positions`. Raises CorruptRecordError, since what is not read is not kept.
 
-    def stored() -> Iterator[RecordBatch | LegacyBatch]:
-        end, headers = positions.start, 0
-        for position, data in records.batches(positions.start, positions.stop, read_bytes=read_bytes):
-            progress(len(data))
-            yield from iter_entries(data)
-            end, headers = position + len(data), zlib.crc32(data[:ATTRIBUTES_OFFSET], headers)
+    Only the next batch shows that a base offset is too high, so each scan is handed out once the next has passed.
+    """
+    end, headers, held = positions.start, 0, None
+    try:
+        for found in scan_file(records, positions, offsets, depth, read_bytes):
+            progress(len(found.data))
+            if held is not None:
+                yield held
+            end, headers, held = end + len(found.data), zlib.crc32(found.heads, headers), found
         if end != positions.stop:
             raise CorruptRecordError(f"no whole batch begins at position {end}")
         seal = read_seal(os.path.dirname(records.path), offsets.start)
         if seal and (seal.size != records.size or (not positions.start and seal.headers not in (UNKNOWN, headers))):
             raise CorruptRecordError("it has changed since it was closed")
-
-    try:
-        yield from verified(stored(), offsets)
     except CorruptRecordError as error:
         raise CorruptRecordError(f"{records.path} is damaged: {error}") from None
+    if held is not None:
+        yield held
 
 
 class CleaningPasses:
-    """Does what a plan says. A batch is the unit of work between two calls of `progress`."""
+    """Does what a plan says. A scan is the unit of work between two calls of `progress`."""
 
     def __init__(self, plan: CleaningPlan, progress: Progress) -> None:
         self._plan = plan
@@ -76,7 +77,7 @@ class CleaningPasses:
         plan, stats = self._plan, self.stats
         offsets = self.build_offset_map()
         end = offsets.latest_offset + 1
-        stats.buffer_utilization = offsets.size / offsets.slots
+        stats.buffer_utilization = offsets.utilization
         segments = [segment for segment in plan.segments if segment.base_offset < end]
         transactions = CleanedTransactions()
         for group in group_segments(segments, plan.config, plan.first_uncleanable_offset):
@@ -105,29 +106,38 @@ class CleaningPasses:
     def _map_segment(
         self, segment: DirtySegment, offsets: OffsetMap, limit: int, transactions: CleanedTransactions
     ) -> bool:
-        start, stats = self._plan.first_dirty_offset, self.stats
-        for batch in self._batches(segment.path, segment.position, segment.size):
-            stats.map_bytes_read += batch.size_in_bytes
-            if batch.last_offset < start:
-                continue  # the plan does not name the transactions that were aborted before `start`
-            if isinstance(batch, RecordBatch) and batch.is_control:
-                transactions.on_control_batch(batch)
-            elif not (isinstance(batch, RecordBatch) and transactions.on_data_batch(batch)):
-                for offset, key, _ in iter_keys(batch, STORED_DECOMPRESSION_LIMIT):
-                    stats.map_messages_read += 1
-                    if key is None or offset < start:
-                        continue
-                    if offsets.size >= limit:
-                        return True
-                    offsets.put(key, offset)
-            offsets.latest_offset = max(offsets.latest_offset, batch.last_offset)
+        for found in self._scans(segment.path, segment.position, segment.size):
+            self.stats.map_bytes_read += len(found.data)
+            for start, end in self._mapped(found, transactions):
+                passed = start + offsets.put_all(found.keys[start:end], found.offsets[start:end], limit)
+                self.stats.map_messages_read += passed - start
+                if passed < end:
+                    if whole := bisect_right(found.starts, passed) - 1:
+                        offsets.latest_offset = max(offsets.latest_offset, found.last_offsets[whole - 1])
+                    return True
+            offsets.latest_offset = max(offsets.latest_offset, found.last_offsets[-1])
         return False
 
-    def _batches(self, path: str, position: int, size: int) -> Iterator[RecordBatch | LegacyBatch]:
+    def _mapped(self, found: Scan, transactions: CleanedTransactions) -> Iterator[tuple[int, int]]:
+        """The ranges of a scan's records that are dirty, and neither markers nor aborted."""
+        first_dirty = self._plan.first_dirty_offset
+        start = bisect_left(found.offsets, first_dirty)
+        for index, attributes in enumerate(found.attributes) if found.has_transactions else ():
+            # The plan does not name the transactions that were aborted before the first dirty offset.
+            if attributes & IN_TRANSACTION and found.last_offsets[index] >= first_dirty:
+                batch = RecordBatch(found.data, found.positions[index])
+                if batch.is_control or transactions.on_data_batch(batch):
+                    yield start, max(start, found.starts[index])
+                    start = max(start, found.starts[index + 1])
+                if batch.is_control:
+                    transactions.on_control_batch(batch)
+        yield start, len(found.keys)
+
+    def _scans(self, path: str, position: int, size: int) -> Iterator[Scan]:
         records = FileRecords(path)
         try:
             yield from _read_segment(
-                records, range(position, size), self._offsets[path], self._plan.io_buffer_size, self._progress
+                records, range(position, size), self._offsets[path], KEYS, self._plan.io_buffer_size, self._progress
             )
         finally:
             records.close()
@@ -167,11 +177,8 @@ class CleaningPasses:
             raise
 
     def _clean_segment(self, source: SourceSegment, target: LogSegment, rules: RetentionRules) -> None:
-        stats = self.stats
-        for batch in self._batches(source.path, 0, source.size):
-            stats.bytes_read += batch.size_in_bytes
-            kept = rules.clean(batch)
-            if kept is not None:
-                write_batch(target, batch, kept)
-                stats.bytes_written += len(kept)
-                self._progress(len(kept))
+        for found in self._scans(source.path, 0, source.size):
+            self.stats.bytes_read += len(found.data)
+            if written := _write_all(target, found, rules.clean_all(found)):
+                self.stats.bytes_written += written
+                self._progress(written)

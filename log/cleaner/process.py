@@ -1,6 +1,6 @@
 """A process that cleans logs for one cleaner thread, so that compaction has a core and an interpreter of its own.
 
-The two passes are loops over single records, which in the broker hold the interpreter lock 5 ms at a time against every
+The two passes keep an interpreter busy, and in the broker would hold its lock against every
 request. Plans and messages go through its standard input and output as pickles; what is large stays in files. It says
 how much it has read and written after every few hundred kilobytes and goes on when it is told to, so that rate limit,
 cancelling and shutdown work as in a thread. It writes `.cleaned` files only: the broker swaps them.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from itertools import compress
 from typing import NamedTuple
@@ -11,10 +11,12 @@ from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.transactions import CleanedTransactions
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
+from odradek.log.records._bulk import IN_TRANSACTION, KEYS, Scan, native, scan
+from odradek.log.records._python_bulk import NO_VALUE
 from odradek.log.records.batch import HEADER_SIZE, LOG_APPEND_TIME, NO_TIMESTAMP, RecordBatch, write_header
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT, Codec
 from odradek.log.records.old_formats import LegacyBatch, encode_message, encode_wrapper
-from odradek.log.records.record import BatchBuilder, Record, batch_attributes, iter_keys, iter_records
+from odradek.log.records.record import BatchBuilder, Record, batch_attributes, record_bytes
 
 
 class LastRecord(NamedTuple):
@@ -73,8 +75,34 @@ class RetentionRules:
         Raises CorruptRecordError when the checksum is wrong, so that damage does not get a fresh one.
         """
         batch.ensure_valid()
-        if isinstance(batch, LegacyBatch):
-            return self._clean_legacy(batch)
+        return next((data for _, data in self.clean_all(scan(batch.view, range(MAX_INT64), KEYS))), None)
+
+    def clean_all(self, found: Scan) -> Iterator[tuple[int, bytes | memoryview]]:
+        """The index and the remains of each batch that leaves any. A batch that is written again is `bytes`."""
+        flags, stats = self.offsets.are_newest(found.keys, found.offsets), self.stats
+        starts, positions = found.starts, found.positions
+        for index, attributes in enumerate(found.attributes):
+            start, end = starts[index], starts[index + 1]
+            count, kept = end - start, flags.count(1, start, end)
+            if not attributes & IN_TRANSACTION and found.kinds.count(0, start, end) == count > 0:
+                # Without transactions, tombstones and null keys, only the map decides.
+                last = self.last_records.get(found.producer_ids[index])
+                if kept == count or not (kept or (last and last.last_data_offset == found.last_offsets[index])):
+                    stats.messages_read += count
+                    stats.messages_written += kept
+                    if kept:
+                        yield index, found.data[positions[index] : positions[index + 1]]
+                    continue
+            batch = found.batch(index)
+            if isinstance(batch, LegacyBatch):
+                remains = self._clean_legacy(batch)
+            else:
+                remains = self._clean_batch(batch, found, start, flags[start:end])
+            if remains is not None:
+                yield index, remains
+
+    def _clean_batch(self, batch: RecordBatch, found: Scan, start: int, flags: bytearray) -> bytes | memoryview | None:
+        """`flags` is 0 for the superseded ones of its records, which begin at index `start` of the scan."""
         outlived = False
         if batch.is_control:
             outlived = self.transactions.on_control_batch(batch)
@@ -92,13 +120,15 @@ class RetentionRules:
         if discard:
             self.stats.messages_read += max(0, batch.record_count)
             return empty_batch(batch)
-        flags: list[bool] = []
         tombstones = False
-        for offset, key, has_value in iter_keys(batch, STORED_DECOMPRESSION_LIMIT):
-            keep = batch.is_control or self._keep(batch, offset, key, has_value)
-            flags.append(keep)
-            tombstones = tombstones or (keep and not has_value)
-        kept = flags.count(True)
+        if batch.is_control:
+            flags = bytearray([1]) * len(flags)
+        for index in compress(range(len(flags)), found.kinds[start : start + len(flags)]):
+            has_value = not found.kinds[start + index] & NO_VALUE
+            if flags[index] and not batch.is_control:
+                flags[index] = self._keep(batch, found.offsets[start + index], found.keys[start + index], has_value)
+            tombstones = tombstones or bool(flags[index] and not has_value)
+        kept = flags.count(1)
         self.stats.messages_read += len(flags)
         self.stats.messages_written += kept
         if not kept:
@@ -111,8 +141,7 @@ class RetentionRules:
             horizon = self.now_ms + self.delete_retention_ms
         elif kept == len(flags):
             return batch.view
-        records = list(compress(iter_records(batch, STORED_DECOMPRESSION_LIMIT), flags))
-        return rebuild_batch(batch, records, horizon)
+        return _copy_batch(batch, flags, horizon)
 
     def _is_last_of_producer(self, batch: RecordBatch) -> bool:
         last = self.last_records.get(batch.producer_id)
@@ -163,9 +192,8 @@ class RetentionRules:
         return encode_wrapper(batch.magic, kept, batch.codec, timestamp_type=kind)
 
 
-def rebuild_batch(batch: RecordBatch, kept: list[Record], delete_horizon_ms: int | None) -> bytes:
-    """The batch with only the `kept` records; first and last offset, producer fields and flags stay."""
-    builder = BatchBuilder(
+def _builder_like(batch: RecordBatch, delete_horizon_ms: int | None) -> BatchBuilder:
+    return BatchBuilder(
         base_offset=batch.base_offset,
         codec=batch.codec,
         producer_id=batch.producer_id,
@@ -177,6 +205,25 @@ def rebuild_batch(batch: RecordBatch, kept: list[Record], delete_horizon_ms: int
         log_append_time=batch.max_timestamp if batch.timestamp_type == LOG_APPEND_TIME else None,
         delete_horizon_ms=delete_horizon_ms,
     )
+
+
+def _copy_batch(batch: RecordBatch, flags: bytearray, delete_horizon_ms: int | None) -> bytes:
+    """`rebuild_batch` with the records whose flag is 1, which are copied as bytes."""
+    has_deltas = batch.timestamp_type != LOG_APPEND_TIME
+    base = batch.base_timestamp if has_deltas else batch.max_timestamp
+    records = record_bytes(batch, STORED_DECOMPRESSION_LIMIT)
+    if (copied := native.copy_records(records, flags, base, has_deltas, delete_horizon_ms)) is None:
+        raise CorruptRecordError(
+            f"the batch at offset {batch.base_offset} cannot be rewritten: a record has an invalid offset or timestamp"
+        )
+    builder = _builder_like(batch, delete_horizon_ms)
+    builder.append_encoded(copied[0], flags.count(1), *copied[1:])
+    return bytes(builder.build(last_offset=batch.last_offset))
+
+
+def rebuild_batch(batch: RecordBatch, kept: list[Record], delete_horizon_ms: int | None) -> bytes:
+    """The batch with only the `kept` records; first and last offset, producer fields and flags stay."""
+    builder = _builder_like(batch, delete_horizon_ms)
     try:
         for record in kept:
             builder.append(record.timestamp, record.key, record.value, record.headers, record.offset)

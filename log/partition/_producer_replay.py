@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
@@ -14,8 +15,10 @@ from odradek.log.files.segment import LogSegment
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.producers.producer_snapshot import encode_snapshot, list_snapshots, read_snapshot, snapshot_name
 from odradek.log.producers.producer_state import CompletedTxn, ProducerStateEntry, ProducerStateManager
+from odradek.log.records._bulk import Scan
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.validation import AppendOrigin
@@ -65,6 +68,13 @@ def load_producers(
     for batch in batches:
         if not batch.has_producer_id:
             continue
+        if not batch.is_control and (
+            entry := producers.continued_entry(
+                batch.producer_id, batch.producer_epoch, batch.base_sequence, batch.is_transactional
+            )
+        ):
+            entry.add_next(batch.last_offset, batch.last_offset_delta, batch.max_timestamp)
+            continue
         update = producers.prepare_update(batch.producer_id, AppendOrigin.REPLICATION)
         completed: CompletedTxn | None = update.append(batch)
         producers.update(update)
@@ -73,6 +83,19 @@ def load_producers(
                 stable = producers.last_stable_offset(completed)
                 aborts.append(AbortedTxn(completed.producer_id, completed.first_offset, completed.last_offset, stable))
             producers.complete_txn(completed)
+
+
+def decisive_batches(found: Scan, count: int) -> Iterable[int]:
+    """Of the first `count` batches of a scan, the indexes of those that its producers' state depends on."""
+    producer_ids = found.producer_ids[:count].tolist()
+    if max(producer_ids, default=-1) < 0:
+        return ()
+    if found.has_transactions or len(set(producer_ids)) * NUM_BATCHES_TO_RETAIN > count:
+        return range(count)
+    last: defaultdict[int, deque[int]] = defaultdict(lambda: deque(maxlen=NUM_BATCHES_TO_RETAIN))
+    for index, producer_id in enumerate(producer_ids):
+        last[producer_id].append(index)
+    return sorted(chain.from_iterable(last.values()))
 
 
 def replayed(

@@ -115,8 +115,7 @@ def _write(log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: l
         except OSError as error:
             raise log.access_error(f"appending to {log.topic_partition}", error) from error
         for entry, batches in continued.values():
-            entry.batches.extend(batches)
-            entry.last_timestamp = batches[-1][3]
+            entry.add_written(batches)
         log.after_append(last, updates or None, completed)
     except OSError as error:
         raise log.storage_error(f"appending to {log.topic_partition}", error) from error

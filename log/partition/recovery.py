@@ -3,35 +3,30 @@
 from __future__ import annotations
 
 import logging
+from bisect import bisect_right
 from collections.abc import Iterator
 from contextlib import suppress
-from struct import Struct
 from typing import TYPE_CHECKING
 
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, InvalidRecordError
 from odradek.log.files._batch_scan import intact_in
-from odradek.log.files._read_errors import UnreadableError, read_at
+from odradek.log.files._bulk_reads import scan_file
+from odradek.log.files._read_errors import UnreadableError
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.partition._cuts import IntactPart, cut_segment
 from odradek.log.partition._inspection import stored_epoch
+from odradek.log.partition._producer_replay import decisive_batches
 from odradek.log.partition._producer_replay import load_producers as load_producers
 from odradek.log.partition._producer_replay import rebuild_producer_state as rebuild_producer_state
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.producers.producer_state import ProducerStateManager
+from odradek.log.records._bulk import HEADERS, Scan
 from odradek.log.records.batch import (
-    ATTRIBUTES_OFFSET,
-    HEADER,
-    HEADER_SIZE,
-    LOG_OVERHEAD,
-    MIN_COUNTED_SIZE,
-    MIN_SIZE_FOR_MAGIC,
     RecordBatch,
 )
-from odradek.log.records.checksum import crc32c
-from odradek.log.records.old_formats import LegacyBatch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -39,7 +34,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger("log.management.recovery")
 
 _READ_BYTES = 1 << 20
-_INT = Struct(">i")
 
 
 def recover_segment(
@@ -107,74 +101,51 @@ class _Scan:
 
     def run(self) -> None:
         """Go over all batches. Raises `CorruptRecordError` at the first bad one."""
-        records = self.segment.records
-        file = records.open()
-        fd = file.fd
-        size = records.size
-        need = 0
-        while size - self.valid > MIN_SIZE_FOR_MAGIC:
-            wanted = min(max(_READ_BYTES, need), size - self.valid)
-            chunk = memoryview(read_at(fd, wanted, self.valid))
-            used, need = self._chunk(chunk)
-            if not used and (need == 0 or need > size - self.valid or len(chunk) < wanted):
-                break  # What is left is no whole batch.
+        records, base_offset = self.segment.records, self.segment.base_offset
+        for found in scan_file(records, range(records.size), range(base_offset, MAX_INT64), HEADERS, _READ_BYTES):
+            count = bisect_right(found.last_offsets, base_offset + MAX_RELATIVE_OFFSET)
+            self._take(found, count)
+            if count < len(found):
+                last = found.last_offsets[count]
+                if self._is_in_tail and not self.valid:  # no split would help
+                    raise CorruptRecordError(f"offset {last} does not fit a segment that begins at {base_offset}")
+                raise SegmentOffsetOverflowError(base_offset, last)
         if self.producers is not None:
             self.producers.map_end_offset = self.previous + 1
 
-    def _chunk(self, chunk: memoryview) -> tuple[int, int]:
-        """(bytes of whole batches, size of the batch that is cut): the inner loop of a start after a crash."""
-        start, end, at = self.valid, len(chunk), 0
-        base_offset, interval = self.segment.base_offset, self.segment.config.index_interval_bytes
-        unpack, counted = HEADER.unpack_from, _INT.unpack_from
-        while end - at > MIN_SIZE_FOR_MAGIC:
-            length = counted(chunk, at + 8)[0]
-            if length < MIN_COUNTED_SIZE:
-                raise CorruptRecordError(f"invalid size field {length} in a record batch")
-            total = length + LOG_OVERHEAD
-            if total > end - at:
-                return at, total
-            if chunk[at + 16] != 2:
-                first, last, timestamp = self._legacy(chunk, at)
-            elif total < HEADER_SIZE:
-                raise CorruptRecordError(f"a record batch of {total} bytes is smaller than its header")
-            else:
-                first, _, epoch, _, crc, _, delta, _, timestamp, producer_id, _, _, _ = unpack(chunk, at)
-                if crc32c(chunk[at + ATTRIBUTES_OFFSET : at + total]) != crc:
-                    raise CorruptRecordError(f"the batch at offset {first} has a wrong checksum")
-                last = first + delta
-                if first <= self.previous:
-                    raise CorruptRecordError(
-                        f"offset {first} does not follow offset {self.previous}: offsets in a segment must increase"
-                    )
-                if last - base_offset <= MAX_RELATIVE_OFFSET:
-                    if epoch != self._epoch or first >= self._epoch_end:
-                        self._note_epoch(epoch, first)
-                    if producer_id >= 0 and self.producers is not None:
-                        load_producers(self.producers, (RecordBatch(chunk, at),), self.segment.txn_index)
-            if last <= self.previous:
-                raise CorruptRecordError(
-                    f"offset {last} does not follow offset {self.previous}: offsets in a segment must increase"
-                )
-            if last - base_offset > MAX_RELATIVE_OFFSET:
-                if self._is_in_tail and start + at == 0:  # no split would help
-                    raise CorruptRecordError(f"offset {last} does not fit a segment that begins at {base_offset}")
-                raise SegmentOffsetOverflowError(base_offset, last)
-            if timestamp > self.max_timestamp:
-                self.max_timestamp, self.offset_of_max_timestamp = timestamp, last
-            if start + at - self._indexed > interval:
-                self._index(last, start + at)
-            at += total
-            self.previous = last
-            self.valid = start + at
-        return at, 0
+    def _take(self, found: Scan, count: int) -> None:
+        """The first `count` batches are intact. Raises `InvalidRecordError` at a marker that does not parse."""
+        if self.producers is not None:
+            for index in decisive_batches(found, count):
+                batch = RecordBatch(found.data, found.positions[index])
+                try:
+                    load_producers(self.producers, (batch,), self.segment.txn_index)
+                except InvalidRecordError:
+                    self._accept(found, index)
+                    raise
+        self._accept(found, count)
 
-    def _legacy(self, chunk: memoryview, at: int) -> tuple[int, int, int]:
-        magic = chunk[at + 16]
-        if magic > 1:
-            raise CorruptRecordError(f"unknown record format: magic {magic}")
-        entry = LegacyBatch(chunk, at)
-        entry.ensure_valid()
-        return entry.last_offset, entry.last_offset, entry.max_timestamp
+    def _accept(self, found: Scan, count: int) -> None:
+        """Note the epochs, timestamps and index entries of the first `count` batches."""
+        if not count:
+            return
+        if set(found.leader_epochs) != {self._epoch} or found.first_offsets[-1] >= self._epoch_end:
+            for epoch, first in zip(found.leader_epochs[:count], found.first_offsets, strict=False):
+                if epoch != self._epoch or first >= self._epoch_end:
+                    self._note_epoch(epoch, first)
+        timestamps, interval = found.max_timestamps.tolist(), self.segment.config.index_interval_bytes
+        start = 0
+        while start < count:
+            due = bisect_right(found.positions, self._indexed + interval - self.valid, start, count)
+            end = min(due + 1, count)
+            if (timestamp := max(timestamps[start:end])) > self.max_timestamp:
+                self.max_timestamp = timestamp
+                self.offset_of_max_timestamp = found.last_offsets[timestamps.index(timestamp, start)]
+            if due < count:
+                self._index(found.last_offsets[due], self.valid + found.positions[due])
+            start = end
+        self.previous = found.last_offsets[count - 1]
+        self.valid += found.positions[count]
 
     def _index(self, last_offset: int, position: int) -> None:
         # A follower's appends have one entry for many batches, and the index size may have been lowered since. Then

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from operator import attrgetter
+from struct import Struct
 from typing import NamedTuple
 
 from odradek.log.errors import (
@@ -35,6 +38,17 @@ TRANSACTION_VERSION_2 = 2
 """From this version every commit and abort bumps the producer epoch, and its markers carry the new one (KIP-890)."""
 _MAX_EPOCH = 32767
 
+_SNAPSHOT_ENTRY = Struct(">qhiqiqiq")
+_BATCH = Struct(">iqiq")
+_pack_batch = _BATCH.pack
+_NO_BATCH = (NO_SEQUENCE, -1, 0, NO_TIMESTAMP)
+_BEFORE_NEXT, _LAST_BATCH = slice(-_BATCH.size * (NUM_BATCHES_TO_RETAIN - 1), None), slice(-_BATCH.size, None)
+_BEFORE_BATCH, _AFTER_BATCH = slice(10), slice(10 + _BATCH.size, None)
+"""A snapshot's entry has the fields of a batch after the producer's id and epoch."""
+_COMPARED = attrgetter(
+    "producer_id", "producer_epoch", "coordinator_epoch", "last_timestamp", "current_txn_first_offset", "batches"
+)
+
 
 class BatchMetadata(NamedTuple):
     """One data batch of a producer: where it ends, how long it is, and its largest timestamp."""
@@ -62,50 +76,140 @@ class CompletedTxn(NamedTuple):
     is_aborted: bool
 
 
-@dataclass(slots=True)
-class ProducerStateEntry:
-    """The state of one producer id. `batches` holds the last data batches of the current epoch, oldest first."""
+class _Batches(deque[BatchMetadata]):
+    """A copy of an entry's batches that hands its changes to `store`."""
 
-    producer_id: int
-    producer_epoch: int = NO_PRODUCER_EPOCH
-    coordinator_epoch: int = -1
-    last_timestamp: int = NO_TIMESTAMP
-    current_txn_first_offset: int | None = None
-    batches: deque[BatchMetadata] = field(default_factory=lambda: deque(maxlen=NUM_BATCHES_TO_RETAIN))
-    is_cut: bool = field(default=False, compare=False)
-    """Whether the log may have earlier batches of the epoch than `batches`, and was not asked for them."""
-    has_version_2_marker: bool = field(default=False, compare=False)
-    """Whether this broker, as the leader, has written a marker of transaction version 2 for the producer."""
+    store: Callable[[Iterable[BatchMetadata]], None]
+
+    def append(self, batch: BatchMetadata) -> None:
+        self.extend([batch])
+
+    def appendleft(self, batch: BatchMetadata) -> None:
+        super().appendleft(batch)
+        self.store(self)
+
+    def extend(self, batches: Iterable[BatchMetadata]) -> None:
+        super().extend(batches)
+        self.store(self)
+
+    def clear(self) -> None:
+        super().clear()
+        self.store(self)
+
+
+class ProducerStateEntry:
+    """The state of one producer id. `batches` holds the last data batches of the current epoch, oldest first.
+
+    A log may know millions of producers, so the batches are kept packed. For the same reason `encoded` has the entry
+    as a snapshot does: the methods here keep that current, and whoever sets a field calls `encode`.
+    """
+
+    __slots__ = (
+        "_packed",
+        "coordinator_epoch",
+        "current_txn_first_offset",
+        "encoded",
+        "has_version_2_marker",
+        "is_cut",
+        "last_sequence",
+        "last_timestamp",
+        "producer_epoch",
+        "producer_id",
+    )
+
+    def __init__(
+        self,
+        producer_id: int,
+        producer_epoch: int = NO_PRODUCER_EPOCH,
+        coordinator_epoch: int = -1,
+        last_timestamp: int = NO_TIMESTAMP,
+        current_txn_first_offset: int | None = None,
+        batches: Iterable[BatchMetadata] = (),
+        is_cut: bool = False,
+        has_version_2_marker: bool = False,
+    ) -> None:
+        self.producer_id = producer_id
+        self.producer_epoch = producer_epoch
+        self.coordinator_epoch = coordinator_epoch
+        self.last_timestamp = last_timestamp
+        self.current_txn_first_offset = current_txn_first_offset
+        self.is_cut = is_cut
+        """Whether the log may have earlier batches of the epoch than `batches`, and was not asked for them."""
+        self.has_version_2_marker = has_version_2_marker
+        """Whether this broker, as the leader, has written a marker of transaction version 2 for the producer."""
+        self._packed = self.encoded = b""
+        self.last_sequence = NO_SEQUENCE
+        for batch in batches:
+            self.add(*batch)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, ProducerStateEntry) and _COMPARED(self) == _COMPARED(other)
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def __repr__(self) -> str:
+        return f"ProducerStateEntry{_COMPARED(self)}"
+
+    @property
+    def batches(self) -> deque[BatchMetadata]:
+        found = _Batches(map(BatchMetadata._make, _BATCH.iter_unpack(self._packed)), NUM_BATCHES_TO_RETAIN)
+        found.store = self._store
+        return found
+
+    @batches.setter
+    def batches(self, batches: Iterable[BatchMetadata]) -> None:
+        self._store(batches)
+
+    def _store(self, batches: Iterable[BatchMetadata]) -> None:
+        self._packed, self.last_sequence = b"", NO_SEQUENCE
+        for batch in batches:
+            self.add(*batch)
+        self.encode()
+
+    def _last(self) -> tuple[int, ...]:
+        return _BATCH.unpack_from(self._packed, -_BATCH.size) if self._packed else _NO_BATCH
+
+    def encode(self) -> bytes:
+        """Brings `encoded` up to date, and returns it."""
+        sequence, offset, delta, _ = self._last()
+        first = self.current_txn_first_offset
+        self.encoded = _SNAPSHOT_ENTRY.pack(
+            self.producer_id,
+            self.producer_epoch,
+            sequence,
+            offset,
+            delta,
+            self.last_timestamp,
+            self.coordinator_epoch,
+            -1 if first is None else first,
+        )
+        return self.encoded
 
     @property
     def is_empty(self) -> bool:
         """Whether no data batch of the current epoch is known."""
-        return not self.batches
-
-    @property
-    def last_sequence(self) -> int:
-        return self.batches[-1].last_sequence if self.batches else NO_SEQUENCE
+        return not self._packed
 
     @property
     def first_sequence(self) -> int:
-        return self.batches[0].first_sequence if self.batches else NO_SEQUENCE
+        return self.batches[0].first_sequence if self._packed else NO_SEQUENCE
 
     @property
     def last_data_offset(self) -> int:
-        return self.batches[-1].last_offset if self.batches else -1
+        return self._last()[1]
 
     @property
     def last_offset_delta(self) -> int:
-        return self.batches[-1].offset_delta if self.batches else 0
+        return self._last()[2]
 
     def find_duplicate(self, batch: RecordBatch) -> BatchMetadata | None:
         """The remembered batch with the same epoch and sequence numbers, if there is one."""
         if batch.producer_epoch != self.producer_epoch:
             return None
         last_sequence = batch.last_sequence
-        for known in reversed(self.batches):
-            if known.last_sequence == last_sequence and known.first_sequence == batch.base_sequence:
-                return known
+        for known in reversed([*_BATCH.iter_unpack(self._packed)]):
+            if known[0] == last_sequence and decrement_sequence(last_sequence, known[2]) == batch.base_sequence:
+                return BatchMetadata(*known)
         return None
 
     def is_out_of_order(self, batch: RecordBatch) -> bool:
@@ -119,26 +223,41 @@ class ProducerStateEntry:
 
     def add_next(self, last_offset: int, offset_delta: int, timestamp: int) -> None:
         """Note a written batch that continues the sequence; see `ProducerStateManager.continued_entry`."""
-        batches = self.batches
-        last_sequence = (batches[-1][0] + offset_delta + 1) & MAX_INT32
-        batches.append(tuple.__new__(BatchMetadata, (last_sequence, last_offset, offset_delta, timestamp)))
+        self.last_sequence = sequence = (self.last_sequence + offset_delta + 1) & MAX_INT32
         self.last_timestamp = timestamp
+        self._packed = self._packed[_BEFORE_NEXT] + _pack_batch(sequence, last_offset, offset_delta, timestamp)
+        self.encoded = self.encoded[_BEFORE_BATCH] + self._packed[_LAST_BATCH] + self.encoded[_AFTER_BATCH]
+
+    def add_written(self, batches: list[BatchMetadata]) -> None:
+        """Note data batches that change neither the epoch nor the transaction."""
+        for batch in batches[-NUM_BATCHES_TO_RETAIN:]:
+            self.add(*batch)
+        self.last_timestamp = batch.timestamp
+        self.encode()
+
+    def add(self, last_sequence: int, last_offset: int, offset_delta: int, timestamp: int) -> None:
+        """Note a data batch. `encoded` stays as it is."""
+        self.last_sequence = last_sequence
+        self._packed = self._packed[_BEFORE_NEXT] + _pack_batch(last_sequence, last_offset, offset_delta, timestamp)
 
     def set_epoch(self, epoch: int) -> None:
         """Takes a new epoch; batches of the old one are forgotten."""
         if epoch != self.producer_epoch:
-            self.batches.clear()
+            self._packed, self.last_sequence = b"", NO_SEQUENCE
             self.is_cut = False
             self.producer_epoch = epoch
 
     def update(self, later: ProducerStateEntry) -> None:
         """Takes over what a later append has changed."""
         self.set_epoch(later.producer_epoch)
-        self.batches.extend(later.batches)
+        if not later.is_empty:
+            self._packed = (self._packed + later._packed)[-_BATCH.size * NUM_BATCHES_TO_RETAIN :]
+            self.last_sequence = later.last_sequence
         self.coordinator_epoch = later.coordinator_epoch
         self.current_txn_first_offset = later.current_txn_first_offset
         self.last_timestamp = later.last_timestamp
         self.has_version_2_marker |= later.has_version_2_marker
+        self.encode()
 
 
 class VerificationGuard:
@@ -253,9 +372,7 @@ class ProducerAppendInfo:
         if self.origin is AppendOrigin.CLIENT:
             self._check_sequence(epoch, sequence, first_offset)
         updated.set_epoch(epoch)
-        updated.batches.append(
-            BatchMetadata(batch.last_sequence, batch.last_offset, batch.last_offset_delta, batch.max_timestamp)
-        )
+        updated.add(batch.last_sequence, batch.last_offset, batch.last_offset_delta, batch.max_timestamp)
         updated.last_timestamp = batch.max_timestamp
         if updated.current_txn_first_offset is not None:
             if not batch.is_transactional:
@@ -300,7 +417,7 @@ class ProducerAppendInfo:
             if sequence != 0 and updated.producer_epoch != NO_PRODUCER_EPOCH:
                 raise self._out_of_order(sequence, offset, f"epoch {epoch} must start at sequence 0")
             return
-        if updated.batches:
+        if not updated.is_empty:
             last = updated.last_sequence
         elif epoch == self._current_epoch:
             last = self._current_last_sequence

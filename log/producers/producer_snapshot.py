@@ -16,7 +16,7 @@ from odradek.log.files._read_errors import read_file
 from odradek.log.files.handles import file_names, write_fully
 from odradek.log.files.names import offset_in
 from odradek.log.files.spare_descriptors import open_with_spare
-from odradek.log.producers.producer_entry import BatchMetadata, ProducerStateEntry
+from odradek.log.producers.producer_entry import _SNAPSHOT_ENTRY, ProducerStateEntry
 from odradek.log.records.checksum import crc32c
 
 SNAPSHOT_SUFFIX = ".snapshot"
@@ -24,7 +24,6 @@ VERSION = 1
 
 _HEAD = struct.Struct(">hIi")
 _CRC_END = 6
-_ENTRY = struct.Struct(">qhiqiqiq")
 
 
 def snapshot_name(offset: int) -> str:
@@ -40,21 +39,12 @@ def snapshot_offset(name: str) -> int | None:
 
 def encode_snapshot(entries: Iterable[ProducerStateEntry]) -> bytes:
     """The content of a snapshot file."""
-    body = [
-        _ENTRY.pack(
-            entry.producer_id,
-            entry.producer_epoch,
-            entry.last_sequence,
-            entry.last_data_offset,
-            entry.last_offset_delta,
-            entry.last_timestamp,
-            entry.coordinator_epoch,
-            -1 if entry.current_txn_first_offset is None else entry.current_txn_first_offset,
-        )
-        for entry in entries
-    ]
-    data = struct.pack(">i", len(body)) + b"".join(body)
-    return struct.pack(">hI", VERSION, crc32c(data)) + data
+    return _content([entry.encode() for entry in entries])
+
+
+def _content(encoded: list[bytes]) -> bytes:
+    body = b"".join(encoded)
+    return _HEAD.pack(VERSION, crc32c(body, crc32c(len(encoded).to_bytes(4))), len(encoded)) + body
 
 
 def decode_snapshot(data: bytes) -> list[ProducerStateEntry]:
@@ -66,18 +56,18 @@ def decode_snapshot(data: bytes) -> list[ProducerStateEntry]:
         raise CorruptSnapshotError(f"producer snapshot version {version} is not supported, only {VERSION}")
     if crc32c(data[_CRC_END:]) != crc:
         raise CorruptSnapshotError("the producer snapshot's checksum is wrong")
-    if count < 0 or len(data) != _HEAD.size + count * _ENTRY.size:
+    if count < 0 or len(data) != _HEAD.size + count * _SNAPSHOT_ENTRY.size:
         raise CorruptSnapshotError(
             f"the producer snapshot's entry count {count} does not match its size of {len(data)} bytes"
         )
     entries = []
-    for fields in _ENTRY.iter_unpack(data[_HEAD.size :]):
+    for fields in _SNAPSHOT_ENTRY.iter_unpack(data[_HEAD.size :]):
         producer_id, epoch, sequence, offset, delta, timestamp, coordinator_epoch, txn_first = fields
         entry = ProducerStateEntry(
             producer_id, epoch, coordinator_epoch, timestamp, txn_first if txn_first >= 0 else None
         )
         if offset >= 0:
-            entry.batches.append(BatchMetadata(sequence, offset, delta, timestamp))
+            entry.add(sequence, offset, delta, timestamp)
             entry.is_cut = True
         entries.append(entry)
     return entries
@@ -88,7 +78,11 @@ def write_snapshot(path: str | os.PathLike[str], entries: Iterable[ProducerState
 
     The file is written in place, as Kafka does: one that a crash has cut off fails its checksum and is ignored.
     """
-    data = encode_snapshot(entries)
+    _write(path, [entry.encode() for entry in entries], sync=sync)
+
+
+def _write(path: str | os.PathLike[str], encoded: list[bytes], *, sync: bool) -> None:
+    data = _content(encoded)
     fd = open_with_spare(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     try:
         write_fully(fd, data)

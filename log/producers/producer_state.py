@@ -12,7 +12,7 @@ from bisect import insort
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import NamedTuple, TypeVar
 
 from odradek.log._disk import full_sync, watched, watched_close
@@ -27,6 +27,7 @@ from odradek.log.producers.producer_entry import (
     VerificationState,
 )
 from odradek.log.producers.producer_snapshot import (
+    _write,
     decode_snapshot,
     list_snapshots,
     read_snapshot,
@@ -53,6 +54,9 @@ __all__ = [
 logger = logging.getLogger("log.producer_state")
 
 LATE_TRANSACTION_BUFFER_MS = 300_000
+_MAX_SORTED = 10_000
+"""No reader needs a snapshot in the order of ids, and a roll holds the log's lock."""
+_ENCODED = attrgetter("encoded")
 
 
 @dataclass(slots=True)
@@ -207,8 +211,7 @@ class ProducerStateManager:
         if (
             entry is not None
             and entry.producer_epoch == epoch
-            and entry.batches
-            and entry.batches[-1][0] + 1 == sequence > 0
+            and entry.last_sequence + 1 == sequence > 0
             and (entry.current_txn_first_offset is not None) == is_transactional
             and not (self._verifications and producer_id in self._verifications)
         ):
@@ -228,6 +231,7 @@ class ProducerStateManager:
         current = self._entries.get(updated.producer_id)
         if current is None:
             self._entries[updated.producer_id] = updated
+            updated.encode()
         else:
             current.update(updated)
         for first_offset in info.started:
@@ -351,7 +355,10 @@ class ProducerStateManager:
         if offset <= self._last_snapshot_offset:
             return None
         self.is_durable = False
-        write_snapshot(self.snapshot_path(offset), self.entries(), sync=sync)
+        encoded = list(map(_ENCODED, self._entries.values()))
+        if len(encoded) <= _MAX_SORTED:
+            encoded.sort()
+        _write(self.snapshot_path(offset), encoded, sync=sync)
         if offset not in self._snapshots:
             insort(self._snapshots, offset)
         self._last_snapshot_offset = offset
@@ -421,6 +428,7 @@ class ProducerStateManager:
     def load_entry(self, entry: ProducerStateEntry) -> None:
         """Takes over a stored producer with its open transaction."""
         self._entries[entry.producer_id] = entry
+        entry.encode()
         if entry.current_txn_first_offset is not None:
             self._begin(entry.current_txn_first_offset, entry.producer_id)
 

@@ -664,6 +664,8 @@ static PyObject *split(PyObject *module, PyObject *const *args, Py_ssize_t nargs
     return Py_NewRef(body.entries_left < 0 ? Py_False : Py_None);
 }
 
+#include "_bulk.c"
+
 static PyObject *imported(const char *module_name, const char *name)
 {
     PyObject *module = PyImport_ImportModule(module_name);
@@ -708,6 +710,10 @@ static PyMethodDef methods[] = {
     {"follow", (PyCFunction)(void (*)(void))follow, METH_FASTCALL,
      "follow($module, data, at, until, offset, stop, epoch, /)\n--\n\n"
      "Pass over stored batches that continue each other; see odradek.log.records._summary."},
+    BULK_METHOD(scan_stored),
+    BULK_METHOD(copy_records),
+    BULK_METHOD(find_keys),
+    BULK_METHOD(put_keys),
     {NULL, NULL, 0, NULL},
 };
 
@@ -716,7 +722,7 @@ static PyModuleDef_Slot slots[] = {{Py_mod_exec, exec_module}, {0, NULL}};
 static PyModuleDef definition = {
     PyModuleDef_HEAD_INIT,
     .m_name = "odradek.log.records._walk",
-    .m_doc = "The reading of Produce requests in C.",
+    .m_doc = "The reading of Produce requests and stored batches in C.",
     .m_size = sizeof(State),
     .m_methods = methods,
     .m_slots = slots,

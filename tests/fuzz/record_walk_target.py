@@ -1,7 +1,7 @@
 """A libFuzzer target for the C module; test_record_walk_sanitized.py builds the module and runs this.
 
 Arguments: the instrumented module, the shared library with libFuzzer, then libFuzzer's own.
-An input is read as one byte for the record count and then the records, as a batch, and as the body of a request.
+An input is read as one byte for the record count and then the records, as a batch, a log, and a request.
 """
 
 import ctypes
@@ -12,6 +12,7 @@ from importlib.util import module_from_spec, spec_from_file_location
 
 from odradek.broker.requests._produce.wire import split_in_python
 from odradek.log.records import _python_scan, _python_walk
+from tests.support.bulk_twins import compare_bulk
 from tests.support.record_bytes import scanned, verdict
 
 
@@ -39,6 +40,7 @@ def main(module_path, fuzzer_path, *options):
                 assert found == expected, f"C: {found}, Python: {expected}"
                 found, expected = scanned(native.scan, exact, size, 0), scanned(_python_scan.scan, data, size, 0)
                 assert found == expected, f"C: {found}, Python: {expected}"
+                compare_bulk(native, exact, data)
                 native.follow(exact, data[0] % 8, 2**63, int.from_bytes(data[:8]), 2**63, -1)
                 for flags in ((False, False), (True, False), (True, True)):
                     compare_bodies(exact, data, *flags)

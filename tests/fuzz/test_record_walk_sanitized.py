@@ -19,6 +19,7 @@ from tests.support.wire import produce_request
 pytestmark = pytest.mark.long
 
 SECONDS = 45
+TEXT = SOURCE.read_text().replace('#include "_bulk.c"', SOURCE.with_name("_bulk.c").read_text())
 MUTANT_SECONDS = 240
 """At most: the fuzzer ends at its first finding."""
 
@@ -64,7 +65,7 @@ def fuzz(source, directory, seconds=SECONDS):
 
 
 def test_the_module_is_memory_safe_and_agrees_with_python(tmp_path):
-    done = fuzz(SOURCE.read_text(), tmp_path)
+    done = fuzz(TEXT, tmp_path)
     assert done.returncode == 0, done.stderr[-5000:]
     assert int(re.search(r"DONE\s+cov: (\d+)", done.stderr)[1]) > 50, "the module is not instrumented"
 
@@ -75,9 +76,10 @@ def test_the_module_is_memory_safe_and_agrees_with_python(tmp_path):
         ("cursor->at < cursor->end", "cursor->at <= cursor->end", "AddressSanitizer: heap-buffer-overflow"),
         ("return NO_HEADER_KEY", "(void)0", "AssertionError: C: "),
         ("data->len < HEADER_SIZE", "data->len < HEADER_SIZE - 8", "AddressSanitizer: heap-buffer-overflow"),
+        ("size > data->len - at", "size > data->len - at + 8", "AddressSanitizer: heap-buffer-overflow"),
     ],
 )
 def test_the_fuzzer_finds_a_mutant(right, wrong, report, tmp_path):
-    done = fuzz(SOURCE.read_text().replace(right, wrong), tmp_path, MUTANT_SECONDS)
+    done = fuzz(TEXT.replace(right, wrong), tmp_path, MUTANT_SECONDS)
     assert done.returncode != 0
     assert report in done.stderr

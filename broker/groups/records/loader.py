@@ -9,15 +9,20 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from functools import lru_cache
+from itertools import islice
+from typing import cast
 
+from odradek.broker.coordinator._stored_records import scans_of
 from odradek.broker.coordinator.coordinator_log import Batch
 from odradek.broker.groups.base import Group, GroupBase
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.offsets.group_offsets import CommittedOffset, GroupOffsets
 from odradek.broker.groups.records import keys, values
 from odradek.broker.groups.records.group_types import STORED_TYPES, LiveRecord
-from odradek.log.records.batch import RecordBatch
-from odradek.log.records.record import ControlType, control_type_of, iter_records
+from odradek.log.records._bulk import Scan
+from odradek.log.records.batch import CONTROL_MASK, TRANSACTIONAL_MASK
+from odradek.log.records.record import ControlType, control_type_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ProtocolError
 from odradek.timer.clock import Clock
@@ -27,6 +32,7 @@ logger = logging.getLogger("broker.groups.records.loader")
 # Keys by the version in front of them.
 _OFFSET_KEY = keys.OFFSET.to_bytes(2, "big")
 _OFFSET_KEYS = frozenset(version.to_bytes(2, "big") for version in keys.OFFSET_VERSIONS)
+_control_type = lru_cache(maxsize=8)(control_type_of)
 
 
 @dataclass(slots=True)
@@ -39,56 +45,69 @@ class LoadedGroups:
 
 # Key and last value: offset (of offset keys that of the batch) and undecoded value (None: removed).
 _Values = dict[bytes, tuple[int, bytes | None]]
+# The offsets of the batch and of the record, and the value.
+_Written = dict[bytes, tuple[int, int, bytes | None]]
 
 
 class _Pass:
     def __init__(self) -> None:
-        self.offsets: _Values = {}
-        self.groups: list[_Values] = [{} for _ in STORED_TYPES]
-        self._groups_by_prefix = {
-            version.to_bytes(2, "big"): found
-            for stored, found in zip(STORED_TYPES, self.groups, strict=True)
-            for version in stored.key_versions
-        }
+        self._last: _Written = {}
         self.open: dict[int, _Values] = {}
         self.records = 0
         self._unknown: set[int] = set()
 
-    def take(self, batch: Batch) -> None:
-        if isinstance(batch, RecordBatch):
-            if batch.is_control:
-                self._end_transaction(batch)
-                return
-            offsets = self.open.setdefault(batch.producer_id, {}) if batch.is_transactional else self.offsets
-        else:
-            offsets = self.offsets
-        base_offset = batch.base_offset
-        for record in iter_records(batch):
-            key = record.key
-            if key is None:
-                raise ProtocolError(f"the record at offset {record.offset} has no key")
-            self.records += 1
-            prefix = key[:2]
-            if prefix in _OFFSET_KEYS:
-                key = _OFFSET_KEY + key[2:]
-                if record.value is None:
+    def take(self, found: Scan) -> None:
+        if None in found.keys:
+            raise ProtocolError(f"the record at offset {found.offsets[found.keys.index(None)]} has no key")
+        keys = cast("list[bytes]", found.keys)
+        if keys and min(keys) < _OFFSET_KEY:
+            keys = [_OFFSET_KEY + key[2:] if key[:2] in _OFFSET_KEYS else key for key in keys]
+        records = zip(keys, zip(found.bases, found.offsets, found.values, strict=True), strict=True)
+        self.records += len(keys)
+        if not found.has_transactions and not (self.open and None in found.values):
+            self._last.update(records)
+            return
+        for index, attributes in enumerate(found.attributes):
+            producer_id = found.producer_ids[index]
+            for key, record in islice(records, found.starts[index + 1] - found.starts[index]):
+                if attributes & CONTROL_MASK:
+                    self._end_transaction(producer_id, found.keys[found.starts[index]])
+                    continue
+                if record[2] is None:
                     # A tombstone also removes what open transactions wrote before it.
                     for written in self.open.values():
                         written.pop(key, None)
-                offsets[key] = (base_offset, record.value)
-            elif prefix in self._groups_by_prefix:
-                self._groups_by_prefix[prefix][key] = (record.offset, record.value)
+                if attributes & TRANSACTIONAL_MASK and key.startswith(_OFFSET_KEY):
+                    self.open.setdefault(producer_id, {})[key] = (record[0], record[2])
+                else:
+                    self._last[key] = record
+
+    def _end_transaction(self, producer_id: int, marker_key: bytes | None) -> None:
+        self.records -= 1
+        written = self.open.pop(producer_id, {})
+        if _control_type(marker_key) is ControlType.COMMIT:
+            for key, (offset, value) in written.items():
+                current = self._last.get(key)
+                if current is None or current[0] < offset:
+                    self._last[key] = (offset, offset, value)
+
+    def by_type(self) -> tuple[_Values, list[_Values]]:
+        """The offsets, and the records of each of `STORED_TYPES`."""
+        offsets: _Values = {}
+        groups: list[_Values] = [{} for _ in STORED_TYPES]
+        by_prefix = {
+            version.to_bytes(2, "big"): found
+            for stored, found in zip(STORED_TYPES, groups, strict=True)
+            for version in stored.key_versions
+        }
+        for key, (batch_offset, offset, value) in self._last.items():
+            if (prefix := key[:2]) == _OFFSET_KEY:
+                offsets[key] = (batch_offset, value)
+            elif prefix in by_prefix:
+                by_prefix[prefix][key] = (offset, value)
             else:
                 self._skip(key)
-
-    def _end_transaction(self, batch: RecordBatch) -> None:
-        for record in iter_records(batch):
-            written = self.open.pop(batch.producer_id, {})
-            if control_type_of(record.key) is ControlType.COMMIT:
-                for key, (offset, value) in written.items():
-                    current = self.offsets.get(key)
-                    if current is None or current[0] < offset:
-                        self.offsets[key] = (offset, value)
+        return offsets, groups
 
     def _skip(self, key: bytes) -> None:
         version = keys.version_of(key)
@@ -107,11 +126,12 @@ def load(batches: Iterable[Batch], clock: Clock) -> LoadedGroups:
     and whatever reading the batches raises.
     """
     found = _Pass()
-    for batch in batches:
-        found.take(batch)
-    result = LoadedGroups(_groups(found.groups, clock), found.records)
+    for scan in scans_of(batches):
+        found.take(scan)
+    committed, groups = found.by_type()
+    result = LoadedGroups(_groups(groups, clock), found.records)
     fill = _Filler(result.groups, clock)
-    for offsets, partition, commit in fill.decoded(found.offsets):
+    for offsets, partition, commit in fill.decoded(committed):
         offsets.committed[partition] = commit
     for producer_id, of_producer in found.open.items():
         for offsets, partition, commit in fill.decoded(of_producer):

@@ -10,6 +10,7 @@ import logging
 import threading
 from typing import NamedTuple
 
+from odradek.broker.coordinator._stored_records import scans_of
 from odradek.broker.coordinator.coordinator_log import _plain_batch
 from odradek.broker.share.persister import UNINITIALIZED, ShareKey, StateChange, StateSummary, StoredState
 from odradek.broker.share.state import records
@@ -18,9 +19,13 @@ from odradek.broker.share.state.config import ShareCoordinatorConfig
 from odradek.broker.share.state.log import StateLog
 from odradek.broker.share.state.records import Snapshot, Update
 from odradek.log.records.batch import NO_SEQUENCE
-from odradek.log.records.record import encode_record, iter_records
+from odradek.log.records.record import encode_record
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
+
+_SNAPSHOT_TYPE, _UPDATE_TYPE = b"\0\0", b"\0\1"
+_SNAPSHOT_EPOCH, _UPDATE_EPOCH = slice(10, 14), slice(6, 10)
+"""Where the values have their leader epoch."""
 
 logger = logging.getLogger("broker.share.state.shard")
 
@@ -58,15 +63,32 @@ class Shard:
     def load(self) -> None:
         """Replay the log. Raises what reading or decoding it raises."""
         self.end_offset = self.log.end_offset() or 0
-        for batch in self.log.read(self._config.load_buffer_bytes):
-            if batch.is_control:
-                continue
-            for record in iter_records(batch):
-                decoded = None if record.key is None else records.decode(record.key, record.value)
-                if decoded is None:
-                    logger.warning("skipping the share state record at offset %d: unknown type", record.offset)
+        # By key: the records from its last snapshot on, and the highest leader epoch since its last tombstone.
+        live: dict[bytes, list[tuple[int, bytes, bytes]]] = {}
+        epochs: dict[bytes, int] = {}
+        for found in scans_of(self.log.read(self._config.load_buffer_bytes)):
+            for offset, key, value in found.data_records():
+                is_snapshot = key is not None and key.startswith(_SNAPSHOT_TYPE)
+                if key is None or not (is_snapshot or (key.startswith(_UPDATE_TYPE) and value is not None)):
+                    logger.warning("skipping the share state record at offset %d: unknown type", offset)
+                    continue
+                name = key[2:]
+                if is_snapshot:
+                    live.pop(name, None)
+                if value is None:
+                    epochs.pop(name, None)
                 else:
-                    self._replay(*decoded, record.offset)
+                    live.setdefault(name, []).append((offset, key, value))
+                    epoch = int.from_bytes(value[_SNAPSHOT_EPOCH if is_snapshot else _UPDATE_EPOCH], signed=True)
+                    epochs[name] = max(epoch, epochs.get(name, epoch))
+        for name, kept in live.items():
+            for offset, key, value in kept:
+                decoded = records.decode(key, value)
+                assert decoded is not None
+                self._replay(*decoded, offset)
+                entry = self.entries[decoded[0]]
+                if entry.highest_leader_epoch < epochs[name]:
+                    self.entries[decoded[0]] = entry._replace(highest_leader_epoch=epochs[name])
 
     # --- operations: each returns its result, and the offset that must be replicated first ---
 

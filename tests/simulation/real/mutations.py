@@ -134,45 +134,41 @@ def followers_keep_the_gaps_of_a_power_cut(patch: Patch) -> None:
 
 @mutation(Invariant.COMPACTION)
 def the_newest_record_of_a_key_goes_too(patch: Patch) -> None:
-    real = RetentionRules._keep
     patch.setattr(
-        RetentionRules,
-        "_keep",
-        lambda self, batch, offset, key, has_value: (
-            real(self, batch, offset, key, has_value)
-            and (offset > self.offsets.latest_offset or offset != self.offsets.get(key))
-        ),
+        OffsetMap,
+        "are_newest",
+        lambda self, keys, offsets: bytearray(offset > self.latest_offset for offset in offsets),
     )
 
 
 @mutation(Invariant.COMPACTION)
 def an_older_record_of_a_key_wins(patch: Patch) -> None:
     """The map of offsets keeps the first that it is told, and what comes after that goes."""
-    real = OffsetMap.put
+    real = OffsetMap.put_all
 
-    def put(self: OffsetMap, key: bytes, offset: int) -> None:
-        if self.get(key) < 0:
-            real(self, key, offset)
+    def put_all(self: OffsetMap, keys: list, offsets, limit: int) -> int:
+        for index, key in enumerate(keys):
+            if key is not None and self.get(key) < 0:
+                real(self, [key], offsets[index : index + 1], limit)
+        return len(keys)
 
-    patch.setattr(OffsetMap, "put", put)
-    patch.setattr(
-        RetentionRules,
-        "_keep",
-        lambda self, batch, offset, key, has_value: (
-            offset > self.offsets.latest_offset or self.offsets.get(key) in (-1, offset)
-        ),
-    )
+    def are_newest(self: OffsetMap, keys: list, offsets) -> bytearray:
+        pairs = zip(keys, offsets, strict=True)
+        return bytearray(at > self.latest_offset or key is None or self.get(key) in (-1, at) for key, at in pairs)
+
+    patch.setattr(OffsetMap, "put_all", put_all)
+    patch.setattr(OffsetMap, "are_newest", are_newest)
 
 
 @mutation(Invariant.COMPACTION)
 def tombstones_go_before_what_they_hide(patch: Patch) -> None:
     """Those that are met are dropped, whatever the map says of older records."""
-    real = RetentionRules._keep
+    patch.setattr(RetentionRules, "_keep", lambda self, batch, offset, key, has_value: has_value)
     patch.setattr(
-        RetentionRules,
-        "_keep",
-        lambda self, batch, offset, key, has_value: (
-            has_value and (real(self, batch, offset, key, has_value) or offset + 12 > self.offsets.get(key))
+        OffsetMap,
+        "are_newest",
+        lambda self, keys, offsets: bytearray(
+            key is None or offset + 12 > self.get(key) for key, offset in zip(keys, offsets, strict=True)
         ),
     )
 

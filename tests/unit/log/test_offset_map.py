@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from array import array
+from hashlib import md5
 from pathlib import Path
 
 import pytest
@@ -48,3 +50,19 @@ def test_a_full_map_refuses() -> None:
     assert offsets.get(b"more") == -1
     with pytest.raises(ValueError):
         OffsetMap(23)
+
+
+def test_keys_with_the_same_md5_stay_apart() -> None:
+    first = b"TEXTCOLLBYfGiJUETHQ4hAcKSMd5zYpgqf1YRDhkmxHkhPWptrkoyz28wnI9V0aHeAuaKnak"
+    second = first.replace(b"hAcK", b"hEcK")
+    assert md5(first).digest() == md5(second).digest()
+    offsets = OffsetMap(1 << 20)
+    offsets.put(first, 1)
+    offsets.put(second, 2)
+    assert (offsets.get(first), offsets.get(second)) == (1, 2)
+
+
+def test_long_keys_fill_the_memory_and_one_always_fits() -> None:
+    offsets = OffsetMap(1 << 20)
+    offsets.put(bytes(2 << 20), 7)
+    assert (offsets.put_all([None, b"k"], array("q", [8, 9]), 100), offsets.latest_offset) == (1, 7)

@@ -1,0 +1,344 @@
+/* Reads many stored batches in one call, and returns columns of facts. It keeps no state and decides nothing.
+ *
+ * `_walk.c` includes this file. `log.records._bulk` describes the functions, and `_python_bulk` is their twin.
+ */
+
+#define SCAN_BYTES (256 * 1024)
+#define POSITION_BITS 40
+#define ENTRY_HEAD 12
+
+enum { HEADERS, KEYS, VALUES };
+enum { NO_VALUE = 1, NO_KEY = 2 };
+
+typedef struct {
+    PyObject *rows, *heads, *keys, *values, *offsets, *bases, *kinds;
+} Columns;
+
+typedef struct {
+    int64_t timestamp_delta, offset_delta;
+    Cursor rest; /* from the offset delta on */
+} RecordHead;
+
+static bool extend(PyObject *column, const volatile void *bytes, Py_ssize_t size)
+{
+    Py_ssize_t used = PyByteArray_Size(column);
+    if (PyByteArray_Resize(column, used + size) < 0)
+        return false;
+    memcpy(PyByteArray_AsString(column) + used, (const void *)bytes, size);
+    return true;
+}
+
+static inline Cursor cursor_of(const Py_buffer *data)
+{
+    const uint8_t *bytes = data->len ? data->buf : (const void *)"";
+    return (Cursor){bytes, bytes + data->len};
+}
+
+/* Moves `batch` past the next record, and leaves `record` at its key. */
+static inline bool read_record_head(Cursor *batch, Cursor *record, RecordHead *head)
+{
+    int64_t length;
+    if (!read_varint(batch, &length) || length < 0)
+        return false;
+    record->at = batch->at;
+    if (!skip(batch, length))
+        return false;
+    record->end = batch->at;
+    if (!skip(record, 1) || !read_varlong(record, &head->timestamp_delta))
+        return false;
+    head->rest = *record;
+    return read_varint(record, &head->offset_delta);
+}
+
+static inline bool read_field(Cursor *record, int64_t *length)
+{
+    return read_varint(record, length) && (*length < 0 || skip(record, *length));
+}
+
+/* Appends the `length` bytes before `end`, or None if that is negative. */
+static bool append_field(PyObject *list, const volatile uint8_t *end, int64_t length)
+{
+    PyObject *field = length < 0 ? Py_NewRef(Py_None) : PyBytes_FromStringAndSize((const char *)end - length, length);
+    bool is_done = field && PyList_Append(list, field) == 0;
+    Py_XDECREF(field);
+    return is_done;
+}
+
+/* Returns false without an exception if the records are malformed. */
+static bool collect_records(Cursor batch, const Header *header, bool with_values, const Columns *columns)
+{
+    for (int64_t index = 0; index < header->count; index++) {
+        Cursor record;
+        RecordHead head;
+        int64_t key_length, value_length;
+        if (!read_record_head(&batch, &record, &head) || !sum_fits(header->base_offset, head.offset_delta)
+            || !read_field(&record, &key_length) || !append_field(columns->keys, record.at, key_length)
+            || !read_field(&record, &value_length)
+            || (with_values && !append_field(columns->values, record.at, value_length)))
+            return false;
+        int64_t offset = header->base_offset + head.offset_delta;
+        uint8_t kind = (key_length < 0 ? NO_KEY : 0) | (value_length < 0 ? NO_VALUE : 0);
+        if (!extend(columns->offsets, &offset, 8) || !extend(columns->bases, &header->base_offset, 8)
+            || !extend(columns->kinds, &kind, 1))
+            return false;
+    }
+    return header->count >= 0 && batch.at == batch.end;
+}
+
+/* Adds to `work` what the batch expands to. */
+static bool collect_batch(const State *state, PyObject *data, Py_ssize_t at, const Py_buffer *batch,
+                          const Header *header, bool with_values, PyObject *budget, const Columns *columns,
+                          long long *work)
+{
+    Cursor records = cursor_of(batch);
+    records.at += HEADER_SIZE;
+    bool is_done;
+    if (header->attributes & CODEC_MASK && records.at < records.end) {
+        PyObject *slice = PySequence_GetSlice(data, at, at + batch->len);
+        PyObject *expanded = slice ? expand(state, slice, batch, header->attributes & CODEC_MASK, budget) : NULL;
+        Py_buffer plain;
+        is_done = expanded && PyObject_GetBuffer(expanded, &plain, PyBUF_SIMPLE) == 0;
+        if (is_done) {
+            *work += plain.len;
+            is_done = collect_records(cursor_of(&plain), header, with_values, columns);
+            PyBuffer_Release(&plain);
+        }
+        Py_XDECREF(expanded);
+        Py_XDECREF(slice);
+    } else {
+        is_done = collect_records(records, header, with_values, columns);
+    }
+    if (!is_done && !PyErr_Occurred())
+        PyErr_Format(state->invalid_record_error, "the records of the batch at offset %lld are malformed",
+                     (long long)header->base_offset);
+    return is_done;
+}
+
+/* Returns the position after the last batch, or -1 with an exception. */
+static Py_ssize_t collect(const State *state, PyObject *const *args, const Py_buffer *data, const Columns *columns)
+{
+    long long following, stop, depth, work = 0;
+    if (!as_number(args[1], &following) || !as_number(args[2], &stop) || !as_number(args[3], &depth))
+        return -1;
+    Py_ssize_t at = 0;
+    while (data->len - at >= HEADER_SIZE && work < SCAN_BYTES) {
+        uint8_t *start = (uint8_t *)data->buf + at;
+        Scan found = {.header = read_header(start)};
+        const Header *header = &found.header;
+        int64_t size = header->length + LOG_OVERHEAD, first = header->base_offset, delta = header->last_offset_delta;
+        if (header->magic != 2 || size < HEADER_SIZE || size > data->len - at || first < 0 || first < following
+            || first >= stop || delta < 0 || delta >= stop - first)
+            break;
+        Py_buffer batch = {.buf = start, .len = size};
+        if (!compare_checksum(state, &batch, &found))
+            return -1;
+        if (found.traits & WRONG_CHECKSUM)
+            break;
+        const int64_t row[] = {
+            at, first, first + delta, header->attributes, header->max_timestamp, header->producer_id,
+            read_fixed(start + LOG_OVERHEAD, 4), PyList_Size(columns->keys),
+        };
+        if (!extend(columns->rows, row, sizeof row) || !extend(columns->heads, start, ATTRIBUTES_OFFSET)
+            || (depth > HEADERS
+                && !collect_batch(state, args[0], at, &batch, header, depth > KEYS, args[4], columns, &work)))
+            return -1;
+        following = first + delta + 1;
+        at += size;
+        work += size;
+    }
+    return at;
+}
+
+static inline bool has_arguments(const char *name, Py_ssize_t given, Py_ssize_t expected)
+{
+    return given == expected
+           || PyErr_Format(PyExc_TypeError, "%s() takes %zd positional arguments, not %zd", name, expected, given);
+}
+
+static PyObject *scan_stored(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+{
+    Py_buffer data;
+    if (!has_arguments("scan_stored", nargs, 5) || PyObject_GetBuffer(args[0], &data, PyBUF_SIMPLE) < 0)
+        return NULL;
+    Columns c = {0};
+    PyObject **each[] = {&c.rows, &c.heads, &c.offsets, &c.bases, &c.kinds, &c.keys, &c.values}, *result = NULL;
+    bool is_made = true;
+    for (int index = 0; index < 7 && is_made; index++)
+        is_made = (*each[index] = index < 5 ? PyByteArray_FromStringAndSize(NULL, 0) : PyList_New(0));
+    Py_ssize_t end = is_made ? collect(PyModule_GetState(module), args, &data, &c) : -1;
+    if (end >= 0)
+        result = Py_BuildValue("nOOOOOOO", end, c.rows, c.heads, c.keys, c.values, c.offsets, c.bases, c.kinds);
+    for (int index = 0; index < 7; index++)
+        Py_XDECREF(*each[index]);
+    PyBuffer_Release(&data);
+    return result;
+}
+
+static inline uint8_t *write_varlong(uint8_t *at, int64_t number)
+{
+    uint64_t value = (uint64_t)number << 1 ^ (number < 0 ? UINT64_MAX : 0);
+    for (; value > 0x7F; value >>= 7)
+        *at++ = value | 0x80;
+    *at++ = value;
+    return at;
+}
+
+/* The arguments are those of `copy_records`; `base` is NULL until a record decides it. None for a bad record. */
+static PyObject *copy_kept(Cursor batch, Cursor flags, int64_t old_base, bool has_deltas, const long long *base)
+{
+    PyObject *copy = PyByteArray_FromStringAndSize(NULL, 0);
+    long long first = 0, largest = -1, last_delta = -1;
+    bool is_valid = copy;
+    while (is_valid && flags.at < flags.end) {
+        Cursor record;
+        RecordHead head;
+        if (!(is_valid = read_record_head(&batch, &record, &head)) || !*flags.at++)
+            continue;
+        int64_t delta = has_deltas ? head.timestamp_delta : 0;
+        if (!(is_valid = sum_fits(old_base, delta) && old_base + delta >= -1 && head.offset_delta > last_delta))
+            break;
+        int64_t timestamp = old_base + delta, rest = head.rest.end - head.rest.at;
+        if (!base) {
+            first = timestamp;
+            base = &first;
+        }
+        if (!(is_valid = *base > INT64_MIN && sum_fits(timestamp, -*base)))
+            break;
+        uint8_t length[VARLONG_BYTES], fields[1 + VARLONG_BYTES] = {0};
+        Py_ssize_t size = write_varlong(fields + 1, timestamp - *base) - fields;
+        is_valid = extend(copy, length, write_varlong(length, size + rest) - length) && extend(copy, fields, size)
+                   && extend(copy, head.rest.at, rest);
+        largest = timestamp > largest ? timestamp : largest;
+        last_delta = head.offset_delta;
+    }
+    PyObject *result = PyErr_Occurred()   ? NULL
+                       : is_valid && base ? Py_BuildValue("OLL", copy, *base, largest)
+                                          : Py_NewRef(Py_None);
+    Py_XDECREF(copy);
+    return result;
+}
+
+static PyObject *copy_records(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+{
+    long long old_base, base = 0;
+    Py_buffer records, flags;
+    (void)module;
+    if (!has_arguments("copy_records", nargs, 5) || !as_number(args[2], &old_base)
+        || (args[4] != Py_None && !as_number(args[4], &base)) || PyObject_GetBuffer(args[0], &records, PyBUF_SIMPLE) < 0)
+        return NULL;
+    PyObject *result = NULL;
+    if (PyObject_GetBuffer(args[1], &flags, PyBUF_SIMPLE) == 0) {
+        result = copy_kept(cursor_of(&records), cursor_of(&flags), old_base, args[3] == Py_True,
+                           args[4] == Py_None ? NULL : &base);
+        PyBuffer_Release(&flags);
+    }
+    PyBuffer_Release(&records);
+    return result;
+}
+
+/* Where a key is: its entry, or NULL and the free slot for it (NULL too if there is none). */
+typedef struct {
+    char *entry, *slot;
+    uint64_t tag;
+} Found;
+
+static bool find_key(const Py_buffer *table, PyObject *entries, PyObject *key, Found *found)
+{
+    if (!PyBytes_CheckExact(key))
+        return PyErr_Format(PyExc_TypeError, "a key must be bytes");
+    const uint64_t hash = (uint64_t)(int64_t)PyObject_Hash(key), slots = table->len / 8;
+    const uint64_t length = PyBytes_Size(key), used = PyByteArray_Size(entries);
+    *found = (Found){NULL, NULL, hash >> POSITION_BITS};
+    for (uint64_t tried = 0, index = slots ? hash % slots : 0; tried < slots; tried++) {
+        char *slot = (char *)table->buf + 8 * index;
+        uint64_t content;
+        uint32_t stored_length;
+        memcpy(&content, slot, 8);
+        if (!content) {
+            found->slot = slot;
+            break;
+        }
+        uint64_t position = (content & ((UINT64_C(1) << POSITION_BITS) - 1)) - 1;
+        if (content >> POSITION_BITS == found->tag && position < used && ENTRY_HEAD + length <= used - position) {
+            char *entry = PyByteArray_AsString(entries) + position;
+            memcpy(&stored_length, entry + 8, 4);
+            if (stored_length == length && memcmp(entry + ENTRY_HEAD, PyBytes_AsString(key), length) == 0) {
+                found->entry = entry;
+                break;
+            }
+        }
+        index = index + 1 == slots ? 0 : index + 1;
+    }
+    return true;
+}
+
+static bool get_table(PyObject *const *args, Py_buffer *table)
+{
+    if (!PyByteArray_CheckExact(args[1]) || !PyList_CheckExact(args[2]))
+        return PyErr_Format(PyExc_TypeError, "the entries must be a bytearray, and the keys a list");
+    return PyObject_GetBuffer(args[0], table, PyBUF_WRITABLE) == 0;
+}
+
+static PyObject *find_keys(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+{
+    Py_buffer table;
+    (void)module;
+    if (!has_arguments("find_keys", nargs, 3) || !get_table(args, &table))
+        return NULL;
+    PyObject *offsets = PyByteArray_FromStringAndSize(NULL, 0);
+    for (Py_ssize_t index = 0; offsets && index < PyList_Size(args[2]); index++) {
+        PyObject *key = PyList_GetItem(args[2], index);
+        const int64_t absent = -1;
+        Found found = {0};
+        if ((key != Py_None && !find_key(&table, args[1], key, &found))
+            || !extend(offsets, found.entry ? found.entry : (const char *)&absent, 8))
+            Py_CLEAR(offsets);
+    }
+    PyBuffer_Release(&table);
+    return offsets;
+}
+
+static bool add_key(PyObject *entries, PyObject *key, const char *offset, const Found *found)
+{
+    const uint64_t content = found->tag << POSITION_BITS | (PyByteArray_Size(entries) + 1);
+    const uint32_t length = PyBytes_Size(key);
+    if (!extend(entries, offset, 8) || !extend(entries, &length, 4) || !extend(entries, PyBytes_AsString(key), length))
+        return false;
+    memcpy(found->slot, &content, 8);
+    return true;
+}
+
+static PyObject *put_keys(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+{
+    long long room, max_bytes;
+    Py_buffer table, offsets;
+    (void)module;
+    if (!has_arguments("put_keys", nargs, 6) || !as_number(args[4], &room) || !as_number(args[5], &max_bytes)
+        || !get_table(args, &table))
+        return NULL;
+    Py_ssize_t index = 0, added = 0;
+    if (PyObject_GetBuffer(args[3], &offsets, PyBUF_SIMPLE) == 0) {
+        for (; index < PyList_Size(args[2]) && index < offsets.len / 8; index++) {
+            PyObject *key = PyList_GetItem(args[2], index);
+            char offset[8];
+            Found found;
+            if (key == Py_None)
+                continue;
+            if (added >= room || PyByteArray_Size(args[1]) >= max_bytes || !find_key(&table, args[1], key, &found))
+                break;
+            memcpy(offset, (const char *)offsets.buf + 8 * index, 8);
+            if (found.entry)
+                memcpy(found.entry, offset, 8);
+            else if (found.slot && add_key(args[1], key, offset, &found))
+                added++;
+            else
+                break;
+        }
+        PyBuffer_Release(&offsets);
+    }
+    PyBuffer_Release(&table);
+    return PyErr_Occurred() ? NULL : Py_BuildValue("nn", index, added);
+}
+
+#define BULK_METHOD(name) \
+    {#name, (PyCFunction)(void (*)(void))name, METH_FASTCALL, "See odradek.log.records._bulk."}
