@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import partial
 
+from odradek.broker.cluster._encoded_topics import keep
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot, PartitionMetadata, Partitions
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.requests._access import may_create_topic, operations_on_cluster
@@ -27,6 +28,7 @@ from odradek.broker.security.authorization import NOT_ASKED, Operation, Resource
 from odradek.broker.topics.topic_admin import free
 from odradek.controller.topic_names import topic_name_fault
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._encoded import Encoded
 from odradek.network.protocol._replica_tags import is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -62,19 +64,16 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse:
     snapshot = broker.metadata_cache.snapshot
     if version < 12 and any(topic.name is None or topic.topic_id != ZERO_UUID for topic in request.topics or ()):
         raise ApiError(ErrorCode.INVALID_REQUEST)
-    topics: list[MetadataResponseTopic] = []
     if request.topics is None or (version == 0 and not request.topics):
         names = [name for name in snapshot.topics if may(call, _DESCRIBE, _TOPIC, name, explicit=False)]
-        topics.extend(_topic(call, snapshot, name) for name in names)
+        topics = _topics(call, snapshot, names)
     elif version >= 12 and any(topic.topic_id != ZERO_UUID for topic in request.topics):
         # Entries without an id are overlooked then.
         ids = dict.fromkeys(topic.topic_id for topic in request.topics if topic.topic_id != ZERO_UUID)
-        unknown = [topic_id for topic_id in ids if topic_id not in snapshot.topic_names]
-        known = [topic_id for topic_id in ids if topic_id in snapshot.topic_names]
-        topics.extend(_topic_by_id(call, snapshot, topic_id) for topic_id in unknown + known)
+        topics = _topics_by_id(call, snapshot, ids)
     else:
         asked = dict.fromkeys(topic.name or "" for topic in request.topics)
-        topics.extend(_topics_by_name(call, snapshot, asked))
+        topics = _topics_by_name(call, snapshot, asked)
     if snapshot._standings and is_tagged(request):
         _add_standings(snapshot, topics)
     nodes = snapshot.nodes(call.connection.listener_name)
@@ -92,13 +91,18 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse:
     )
 
 
-def _topic_by_id(call: Call[MetadataRequest], snapshot: MetadataSnapshot, topic_id: bytes) -> MetadataResponseTopic:
-    name = snapshot.topic_names.get(topic_id)
-    if name is None:
-        return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id)
-    if not may(call, _DESCRIBE, _TOPIC, name):
-        return MetadataResponseTopic(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, name=None, topic_id=topic_id)
-    return _topic(call, snapshot, name)
+def _topics_by_id(
+    call: Call[MetadataRequest], snapshot: MetadataSnapshot, ids: Iterable[bytes]
+) -> list[MetadataResponseTopic]:
+    wanted: list[str | MetadataResponseTopic] = []
+    for topic_id in sorted(ids, key=snapshot.topic_names.__contains__):
+        name = snapshot.topic_names.get(topic_id)
+        if name is not None and may(call, _DESCRIBE, _TOPIC, name):
+            wanted.append(name)
+        else:
+            error = ErrorCode.UNKNOWN_TOPIC_ID if name is None else ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            wanted.append(MetadataResponseTopic(error_code=error, name=None, topic_id=topic_id))
+    return _topics(call, snapshot, wanted)
 
 
 def _topics_by_name(
@@ -108,14 +112,14 @@ def _topics_by_name(
     may_create = broker.config.get_bool("auto.create.topics.enable") and (
         call.version < 4 or call.request.allow_auto_topic_creation
     )
-    found: list[MetadataResponseTopic] = []
+    found: list[str] = []
     failed: list[MetadataResponseTopic] = []
     missing: list[str] = []
     for name in names:
         if not may(call, _DESCRIBE, _TOPIC, name):
             failed.append(_failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
         elif name in snapshot.topics:
-            found.append(_topic(call, snapshot, name))
+            found.append(name)
         elif not may_create:
             valid = topic_name_fault(name) is None
             failed.append(
@@ -132,7 +136,7 @@ def _topics_by_name(
     for topic in failed:
         if topic.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             topic.topic_authorized_operations = _operations(call, topic.name or "")
-    return found + failed
+    return _topics(call, snapshot, [*found, *failed])
 
 
 def _failed(name: str, error: ErrorCode) -> MetadataResponseTopic:
@@ -152,6 +156,30 @@ def _add_standings(snapshot: MetadataSnapshot, topics: Iterable[MetadataResponse
             standing = snapshot._standings.get(TopicPartition(topic.name or "", partition.partition_index))
             if standing is not None:
                 partition.unknown_tags = tags_of(standing)
+
+
+def _topics(
+    call: Call[MetadataRequest], snapshot: MetadataSnapshot, wanted: Iterable[str | MetadataResponseTopic]
+) -> list[MetadataResponseTopic]:
+    """`wanted` has the names of existing topics, and the answers for others."""
+    request, version, known, id_of = call.request, call.version, snapshot.topics, snapshot.topic_id
+    if request.include_topic_authorized_operations or is_tagged(request):
+        return [_topic(call, snapshot, each) if isinstance(each, str) else each for each in wanted]
+    view = call.broker.metadata_cache.encoded_topics.view(
+        call.connection.listener_name, version, snapshot.brokers, snapshot.layout_version, known.__contains__
+    )
+    topics = Encoded()
+    topics.parts = parts = []
+    for each in wanted:
+        if not isinstance(each, str):
+            kept = keep(None, each, version)
+        elif (found := view.get(each)) and found.source is known[each] and found.topic.topic_id == id_of(each):
+            kept = found
+        else:
+            kept = view[each] = keep(known[each], _topic(call, snapshot, each), version)
+        topics.append(kept.topic)
+        parts.append(kept.encoded)
+    return topics
 
 
 def _topic(call: Call[MetadataRequest], snapshot: MetadataSnapshot, name: str) -> MetadataResponseTopic:

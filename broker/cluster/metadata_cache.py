@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from odradek.broker.cluster._encoded_topics import EncodedTopics
 from odradek.controller.zk.payloads import TopicZnode
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Standing, carried
@@ -94,6 +95,7 @@ class MetadataCache:
     def __init__(self, broker_id: int) -> None:
         self.broker_id = broker_id
         self.snapshot = MetadataSnapshot()
+        self.encoded_topics = EncodedTopics()
         self.is_told = False
         """Whether the controller has told of the live brokers since the start."""
         self._provisional: dict[str, set[int]] = {}

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from typing import Any, TypeAlias
 
 from odradek.network.protocol import primitives
+from odradek.network.protocol._encoded import Encoded
 from odradek.network.protocol.codegen import Source, literal, present, tagged
 from odradek.network.protocol.fields import FIXED_FORMATS, UNSET, Field, MessageSchema, Schema
 
@@ -227,6 +228,10 @@ class _EncoderSource(Source):
                 few = f"{writers}[{size}](*{values})"
                 self.emit(f"{self.out}.append({few} if {size} < {primitives.FEW} else numbers({values}, {letter!r}))")
             return
+        if element.struct is not None and element.struct.__name__ in Encoded.ELEMENTS:
+            with self.block(f"if type({values}) is {self.constant('Encoded', Encoded)}:"):
+                self.emit(f"{self.out} += {values}.parts")
+                self.emit(f"{values} = ()")
         item = self.name("o")
         with self.block(f"for {item} in {values}:"):
             if element.kind == "struct":

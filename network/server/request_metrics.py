@@ -174,8 +174,8 @@ class RequestMetrics:
     def _feed(self, counts: Counter[tuple[Any, ...]]) -> None:
         errors: Counter[tuple[int, int]] = Counter()
         for (names, version, key, codes, client, *times), count in counts.items():
-            for code in codes:
-                errors[key, code] += count
+            for code in set(codes):  # a response may have one for each of thousands of partitions
+                errors[key, code] += count * codes.count(code)
             self.requests += count
             for name in names:
                 for histogram, value in zip(self._of(name)[1:], times, strict=True):

@@ -11,6 +11,7 @@ import copy
 import logging
 import re
 from collections.abc import Callable, Sequence
+from copy import deepcopy
 from functools import partial
 from typing import Any, Final
 
@@ -319,5 +320,7 @@ class _Hit(_Relay):
         elif self._code:
             if self._key == ApiKey.METADATA and response is not None and self._selection.leaves_nothing:
                 response.topics = []  # in version 0, a request without topics is one for all
+            elif self._key == ApiKey.METADATA and response is not None:
+                response.topics = deepcopy(list(response.topics))  # other responses share them
             self._selection.fail_in(response, self._code, self._broker.metadata_cache.topic_id)
         self._request.respond(response)
