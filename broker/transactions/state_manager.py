@@ -173,8 +173,16 @@ class TransactionStateManager:
 
     def all_ids(self) -> list[tuple[int, TransactionMetadata]]:
         """Coordinator epoch and metadata of every id, a snapshot of the maps."""
+        return [(epoch, metadata) for epoch, ids in self._copies() for metadata in ids]
+
+    def ongoing(self) -> list[tuple[int, TransactionMetadata]]:
+        """Those of `all_ids` with an open transaction. Lock-free: the caller checks each again under its lock."""
+        wanted = TransactionState.ONGOING
+        return [(epoch, metadata) for epoch, ids in self._copies() for metadata in ids if metadata.state is wanted]
+
+    def _copies(self) -> list[tuple[int, list[TransactionMetadata]]]:
         with self._ownership.lock:
-            return [(owned.epoch, metadata) for owned in self._ownership.all() for metadata in owned.loaded.values()]
+            return [(owned.epoch, list(owned.loaded.values())) for owned in self._ownership.all()]
 
     # --- writing ---
 

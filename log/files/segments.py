@@ -8,9 +8,11 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
+from operator import attrgetter
 
 from odradek.log.errors import LogError
 from odradek.log.files.segment import LogSegment
+from odradek.log.files.txn_index import TransactionIndex
 
 _NONE: tuple[tuple[int, ...], tuple[LogSegment, ...]] = ((), ())
 _UNCOUNTED = (_NONE[0], 0)
@@ -19,7 +21,7 @@ _UNCOUNTED = (_NONE[0], 0)
 class LogSegments:
     """An ordered map from base offset to segment."""
 
-    __slots__ = ("_active", "_sealed", "_state")
+    __slots__ = ("_aborting", "_active", "_sealed", "_state")
 
     def __init__(self) -> None:
         # Base offsets and segments, replaced together, so reading them is lock-free.
@@ -27,6 +29,8 @@ class LogSegments:
         self._active: LogSegment | None = None
         self._sealed = _UNCOUNTED
         """Of which segments (their base offsets) all but the last, which grow no more, have so many bytes."""
+        self._aborting: tuple[object, object, list[LogSegment]] | None = None
+        """Of which segments, at which revision of the transaction indexes, these may have aborted transactions."""
 
     def add(self, segment: LogSegment) -> LogSegment | None:
         """Insert `segment`; returns the one with the same base offset that it replaces."""
@@ -60,7 +64,7 @@ class LogSegments:
         self._publish((), ())
 
     def _publish(self, bases: tuple[int, ...], segments: tuple[LogSegment, ...]) -> None:
-        self._state = (bases, segments)
+        self._state, self._aborting = (bases, segments), None
         self._active = segments[-1] if segments else None
 
     # ---- lookups
@@ -105,6 +109,17 @@ class LogSegments:
         bases, segments = self._state
         at = bisect_right(bases, offset)
         return segments[at] if at < len(bases) else None
+
+    def higher_with_aborts(self, offset: int) -> LogSegment | None:
+        """As `higher`, but passes over segments that are known to have no aborted transaction."""
+        (bases, segments), revision, known = self._state, TransactionIndex.revision, self._aborting
+        if not bases or offset >= bases[-1]:
+            return None
+        if known is None or known[0] is not bases or known[1] is not revision:
+            found = [each for each in segments if each.txn_index.may_have_entries]
+            known = self._aborting = bases, revision, found
+        at = bisect_right(known[2], offset, key=attrgetter("base_offset"))
+        return known[2][at] if at < len(known[2]) else None
 
     def from_floor(self, offset: int) -> list[LogSegment]:
         """The floor segment of `offset` and all later ones; all of them if there is no floor."""

@@ -15,7 +15,7 @@ import zlib
 from bisect import bisect_left
 from collections.abc import Iterator
 from threading import RLock
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from odradek.log._disk import full_sync, watched
 from odradek.log.errors import CorruptIndexError, InconsistentMetadataError
@@ -44,6 +44,9 @@ class TransactionIndex(MovableFile):
     any thread. Raises OSError from file operations."""
 
     __slots__ = ("_bound", "_dirty", "_is_ordered", "_last_offset", "_size", "_sums", "base_offset")
+
+    revision: ClassVar[object] = object()
+    """Replaced after `may_have_entries` of any index has changed. Lock-free: one assignment."""
 
     def __init__(
         self,
@@ -84,6 +87,13 @@ class TransactionIndex(MovableFile):
             self._last_offset = txn.last_offset
             self._size += ENTRY_SIZE
             sums.append(zlib.crc32(data, sums.pop() if end % _BLOCK_BYTES else _last(sums)))
+            if not end:
+                TransactionIndex.revision = object()
+
+    @property
+    def may_have_entries(self) -> bool:
+        """Does not read the file. Lock-free: see `revision`."""
+        return self._sums is None or self._size > 0
 
     @property
     def checksum(self) -> int:
@@ -133,6 +143,7 @@ class TransactionIndex(MovableFile):
             if watched(os.path.exists, self.path):
                 self._cut(0)
             self._sums = None
+            TransactionIndex.revision = object()
 
     def check(self) -> None:
         """Raises CorruptIndexError when an entry lies before the segment (the segment is then recovered) and
@@ -163,6 +174,7 @@ class TransactionIndex(MovableFile):
         """The file has been replaced."""
         with self._lock:
             self._sums = None
+            TransactionIndex.revision = object()
 
     def delete(self) -> None:
         """Removes the file, if there is one."""
@@ -208,7 +220,8 @@ class TransactionIndex(MovableFile):
                     for version, _, _, offset, _ in ENTRY.iter_unpack(data):
                         is_ordered &= version >> 8 == VERSION and (last is None or last < offset)
                         last = offset
-            self._sums, self._size, self._last_offset, self._is_ordered = sums, size, last, is_ordered
+            self._size, self._last_offset, self._is_ordered, self._sums = size, last, is_ordered, sums
+            TransactionIndex.revision = object()
         return self._sums
 
     def _parse(self, data: bytes, at: int, position: int) -> AbortedTxn:
@@ -224,6 +237,7 @@ class TransactionIndex(MovableFile):
         self._dirty = True
         watched(os.truncate, self.path, size)
         self._sums = None
+        TransactionIndex.revision = object()
 
 
 def _ends_search(txn: AbortedTxn, end: int) -> bool:

@@ -357,7 +357,7 @@ class LocalLog:
             found.extend(aborted)
             if complete:
                 break
-            segment = self.segments.higher(segment.base_offset)
+            segment = self.segments.higher_with_aborts(segment.base_offset)
         return found
 
     def offset_metadata(self, offset: int) -> LogOffsetMetadata:

@@ -531,3 +531,16 @@ def test_only_what_was_written_is_synced(harness: Harness, log: PartitionLog, mo
     assert synced == [f"{0:020d}.log"]
     log.flush()
     assert synced == [f"{0:020d}.log"]
+
+
+def test_a_search_for_aborts_passes_over_segments_without_any(log: PartitionLog, monkeypatch) -> None:
+    produce(log, 0, b"open", transactional=True, guard=log.maybe_start_transaction_verification(7, 0, 0))
+    for _ in range(20):
+        log.roll()
+        append(log, b"plain")
+    first, visited, real = log.segments[0], [], LogSegment.aborted_txns
+    assert log.local.collect_aborted(0, 1, first) == []
+    monkeypatch.setattr(LogSegment, "aborted_txns", lambda self, *range_: visited.append(self) or real(self, *range_))
+    assert (log.local.collect_aborted(0, 1, first), visited) == ([], [first])
+    end_txn(log, ControlType.ABORT)
+    assert [txn.last_offset for txn in log.local.collect_aborted(0, 1, first)] == [21]
