@@ -220,6 +220,10 @@ class BrokerTarget:
         if self._process is not None:
             self._process.stop()
 
+    def kill(self) -> None:
+        if self._process is not None:
+            self._process.kill()
+
 
 class OdradekTarget(BrokerTarget):
     """This checkout, with its bytecode compiled as an installation has it."""
