@@ -40,7 +40,7 @@ def check_collision(topic: str, existing: Iterable[str]) -> None:
     if not can_collide(topic):
         return
     unified = topic.replace(".", "_")
-    colliding = sorted(name for name in existing if name.replace(".", "_") == unified)
+    colliding = sorted(name for name in existing if name != topic and name.replace(".", "_") == unified)
     if colliding:
         raise ApiError(
             ErrorCode.INVALID_TOPIC_EXCEPTION,

@@ -72,6 +72,18 @@ def test_names() -> None:
     assert code_of(lambda: check_collision("a.b_c", ["x", "a_b.c"])) is ErrorCode.INVALID_TOPIC_EXCEPTION
 
 
+def test_a_topic_that_is_created_twice_at_once_does_not_collide_with_itself(admin, zk, monkeypatch):
+    names = zk.topic_names
+
+    def after_the_other_creation():
+        monkeypatch.undo()
+        admin.create_topic("a_b", {0: [2]})
+        return names()
+
+    monkeypatch.setattr(zk, "topic_names", after_the_other_creation)
+    assert code_of(lambda: admin.create_topic("a_b", {0: [1]})) is ErrorCode.TOPIC_ALREADY_EXISTS
+
+
 def test_topic_marked_for_deletion_cannot_be_created(admin: AdminZkClient, zk: ZkClient) -> None:
     admin.create_topic("t", {0: [1]})
     admin.delete_topic("t")
