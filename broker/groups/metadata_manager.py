@@ -26,7 +26,7 @@ Groups = dict[str, Group]
 
 
 class GroupMetadataManager:
-    """Thread-safe: the ownership's lock guards the maps, and may be taken under a group's lock.
+    """Thread-safe: the ownership's lock guards the maps (see `broker/_lock_order.py`).
 
     `is_active` from the coordinator's start to its shutdown.
     """

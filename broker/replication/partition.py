@@ -1,6 +1,6 @@
 """One partition as this broker holds it: leader or follower, its log, its ISR, its high watermark.
 
-All state is guarded by one lock a partition; the lock order is partition, then log. Purgatories are checked, and ISR
+All state is guarded by one lock a partition (see `broker/_lock_order.py`). Purgatories are checked, and ISR
 changes are submitted, only after the lock is released.
 """
 

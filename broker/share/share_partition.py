@@ -3,7 +3,7 @@
 Acquisitions are kept in memory only; every other change is stored through `state_sync` before it is confirmed. So a
 new leader delivers again what was held, but nothing whose acceptance was confirmed.
 
-The partition's lock is taken before the replica's. No callback and no call to another component is made under it.
+No callback and no call to another component is made under the partition's lock (see `broker/_lock_order.py`).
 A read that hangs keeps it, so while a log directory is held, requests ask the source first: it refuses without a lock.
 """
 

@@ -39,8 +39,7 @@ _KEY_AND_VALUE = itemgetter(1, 2)
 class TransactionStateManager:
     """Cache and log of the ids. Thread-safe; the ownership's lock guards the maps, each id's own lock its values.
 
-    `is_active` from the coordinator's start to its shutdown. Order of locks: an id's lock may be held when the
-    ownership's is taken, never the other way round.
+    `is_active` from the coordinator's start to its shutdown. For the order of locks, see `broker/_lock_order.py`.
     """
 
     def __init__(

@@ -1,8 +1,7 @@
 """All logs of a broker, in several log directories.
 
-A directory whose disk fails goes offline with its logs and the broker goes on with the others. Locks: the table's lock
-is never held while a log's lock is waited for on an append path; a log reports I/O errors under its own lock, so the
-report only takes `_failure_lock`.
+A directory whose disk fails goes offline with its logs and the broker goes on with the others. A log reports I/O
+errors under its own lock, so the report only takes `_failure_lock` (see `broker/_lock_order.py`).
 """
 
 from __future__ import annotations

@@ -179,7 +179,7 @@ class LogBase:
     def files_lock(self) -> RLock:
         """Keeps the directory and its file names as they are, for slow work that must not hold `lock`.
 
-        It may be taken under `lock`, but `lock` must not be taken under it alone.
+        For the order of the two, see `broker/_lock_order.py`.
         """
         return self.leader_epoch_cache.write_lock
 

@@ -66,6 +66,7 @@ class Invariant(Enum):
     NO_PROGRAMMING_ERROR = "no broker logs a failed assertion or an exception such as TypeError"
     REPLICAS_RECOVER = "after the last fault all brokers and replicas return"
     CLIENTS_PROGRESS = "after the last fault all clients finish"
+    LOCK_ORDER = "locks are taken in the written order, and no others in a circle"
     NO_BUSY_LOOP = "every thread eventually waits"
 
 

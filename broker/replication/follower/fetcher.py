@@ -4,7 +4,7 @@
 What a part of an answer leads to stands in `_apply_one`; it is used only if the partition is still held, ready, and at
 the offset that was asked for.
 
-Lock order: replica state change lock, fetcher lock, partition lock.
+For the order of locks, see `broker/_lock_order.py`.
 """
 
 from __future__ import annotations

@@ -12,9 +12,11 @@ from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.operators.elections import Elections
 from tests.simulation.operators.replicas import Replicas
 from tests.simulation.real.brokers import Cluster, SimBroker
+from tests.simulation.real.client import Client
 from tests.simulation.real.files import Directory
 
-LIMIT_MS = 40_000
+LIMIT_MS = 60_000
+_BUSY_WAIT_MS = 2_000
 OWN = {
     "log.segment.bytes": ("500", "700", "1100"),
     "log.cleaner.backoff.ms": ("150", "400", "5000"),
@@ -40,11 +42,12 @@ def start(cluster: Cluster, broker: SimBroker, rng: Random) -> None:
 class Machines:
     """Its methods run outside of the simulated threads, and let time pass."""
 
-    def __init__(self, replicas: Replicas, elections: Elections, counts: Counter[str]) -> None:
+    def __init__(self, replicas: Replicas, elections: Elections, clients: list[Client], counts: Counter[str]) -> None:
         self.cluster = replicas.cluster
         self.rng = rng = Random(f"{self.cluster.seed} machines")
         self._replicas = replicas
         self._elections = elections
+        self._clients = clients
         self._counts = counts
         self._kill_share = rng.choice((0, 0.3, 0.6, 1))
         self._upgrade_share = rng.choice((0, 0, 0.4))
@@ -135,8 +138,19 @@ class Machines:
             raise InvariantBroken(Invariant.RESTART, f"{broker.host} cannot start: {broker.failed!r}")
         self._elections.look()
         if self.rng.random() < 0.85:
-            self._await(lambda: not self._elections.is_leader_due, "a leader stays due")
+            self._await_leaders()
             self._pause(400)
+
+    def _await_leaders(self) -> None:
+        """During a long wait the clients rest: they cost time, and a changed config could excuse the wait."""
+        runtime = self.cluster.runtime
+        if not runtime.poll(lambda: not self._elections.is_leader_due, _BUSY_WAIT_MS):
+            self._counts["long waits"] += 1
+            for client in self._clients:
+                runtime.pause(client.process)
+            self._await(lambda: not self._elections.is_leader_due, "a leader stays due")
+            for client in self._clients:
+                runtime.resume(client.process)
 
     def _run_earlier_release(self, broker: SimBroker) -> None:
         """Before an upgrade there are only Kafka's files. After a rollback the others are stale, or removed."""

@@ -76,7 +76,8 @@ class Run:
         for client in (consumer, *writers):
             client.start()
         cluster.net.slowest_ms = self.rng.choice((2.0, 10.0, 40.0))
-        machines, end_ms = Machines(replicas, self.elections, self.counts), cluster.runtime.now_ms() + DURATION_MS
+        machines = Machines(replicas, self.elections, [consumer, operator, *writers], self.counts)
+        end_ms = cluster.runtime.now_ms() + DURATION_MS
         while cluster.runtime.now_ms() < end_ms:
             machines.next()
         cluster.note("the operators go home")

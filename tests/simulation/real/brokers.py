@@ -25,12 +25,14 @@ from tests.simulation.real.network import Net
 from tests.simulation.real.runtime import Process, Runtime, runtime
 from tests.simulation.real.server import SimServer
 from tests.simulation.real.sessions import ZOOKEEPER, SimSession
-from tests.simulation.real.substitutes import SERVER, installed
+from tests.simulation.real.substitutes import SERVER, installed, simulate_all_locks
 from tests.simulation.zookeeper import ZooKeeperModel
 
 PORT = 9092
 LOG_DIRS = ("a", "b")
 SESSION_MS = 3_000
+ALL_LOCKS_EVERY = 4
+"""One seed in so many checks the order of all locks; the others leave out those of logs, groups and transactions."""
 _decode_state = lru_cache(maxsize=256)(decode_partition_state)
 
 CONFIG = {
@@ -225,6 +227,8 @@ class Cluster:
 
     def __enter__(self) -> Cluster:
         patch = self.patch = self._installed.__enter__()
+        if self.seed % ALL_LOCKS_EVERY == 1:
+            simulate_all_locks(patch)
         for broker in self.brokers.values():
             os.mkdir(broker.directory)
         self.zookeeper = ZooKeeperModel(SystemClock())

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import threading
 from collections import Counter
 from collections.abc import Callable
 from functools import partial, update_wrapper
@@ -16,7 +15,7 @@ from tests.simulation.real.brokers import Cluster, SimBroker
 from tests.simulation.real.disk import path_of_file
 from tests.simulation.real.history import History
 from tests.simulation.real.stories import STORIES, Repertoire, is_healthy
-from tests.simulation.real.substitutes import product_modules
+from tests.simulation.real.substitutes import simulate_all_locks
 
 HANG = "hang"
 CONFIG = {"odradek.disk.stall.timeout.ms": "1500"}
@@ -44,11 +43,7 @@ class Hangs:
         self._hangs: list[Hang] = []
         self._progress: dict[tuple[int, str], tuple[object, int]] = {}
         self._stalled: set[str] = set()
-        # A thread may now wait under the locks of a log, so those must be simulated too.
-        for module in product_modules():
-            for name in ("Lock", "RLock"):
-                if getattr(module, name, None) is getattr(threading, name):
-                    cluster.patch(module, name, getattr(threads, name))
+        simulate_all_locks(cluster.patch)  # a thread may now wait under the locks of a log
         for name in ("pread", "preadv", "pwrite", "write", "fsync", "open", "rename", "replace", "mkdir", "unlink"):
             cluster.patch(os, name, update_wrapper(partial(self._call, name, getattr(os, name)), getattr(os, name)))
         cluster.runtime.watchers.append(self._check)

@@ -14,6 +14,8 @@ from typing import Any
 
 import greenlet
 
+from tests.simulation.real.lock_order import LockOrder
+
 _SWITCH_NS = 10_000
 """What a thread's turn takes, so that time passes for those that are always busy, too."""
 _POLL_MS = 10
@@ -43,6 +45,8 @@ class Task:
         self.has_timed_out = False
         self.joiners: list[tuple[Task, object]] = []
         self.error: BaseException | None = None
+        self.held: list[str] = []
+        """The names of its locks."""
         self.green = greenlet.greenlet(lambda: self._run(runtime, run), parent=runtime.hub)
         process.tasks.append(self)
 
@@ -71,6 +75,7 @@ class Runtime:
         self.over = False
         self.current: Task | None = None
         self.switches = 0
+        self.lock_order = LockOrder()
         self.watchers: list[Callable[[], None]] = []
         """Called after every turn; what they raise ends the simulation."""
         self._ready: list[Task] = []

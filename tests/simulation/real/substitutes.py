@@ -23,6 +23,7 @@ from typing import Any
 from odradek.broker import server
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.share import share_partition
+from odradek.broker.transactions.state import TransactionMetadata
 from odradek.network.client import connection
 from tests.simulation.real import threads
 from tests.simulation.real.disk import Disk
@@ -66,6 +67,27 @@ def installed(owner: Runtime, net: Net, disk: Disk) -> Iterator[Patch]:
         for target, name, value in reversed(undo):
             setattr(target, name, value)
         logging.disable(disabled)
+
+
+def simulate_all_locks(patch: Patch) -> None:
+    """Also those that modules import by name, like a log's. They cost a fifth more CPU, and change no trace unless a
+    thread waits under one. Call it before a broker starts."""
+    for module in product_modules():
+        for name, value in list(vars(module).items()):
+            if value is threading.Lock or value is threading.RLock:
+                patch(module, name, threads.Lock if value is threading.Lock else threads.RLock)
+    patch(TransactionMetadata, "__init__", _with_simulated_lock(TransactionMetadata.__init__))
+
+
+def _with_simulated_lock(initialize: Callable[..., None]) -> Callable[..., None]:
+    """A dataclass has bound the real `RLock` as its field's factory."""
+
+    def initialized(self: Any, *arguments: Any, **named: Any) -> None:
+        lock = threads.RLock()
+        lock.name = f"{type(self).__name__}.lock"
+        initialize(self, *arguments, **{"lock": lock} | named)
+
+    return initialized
 
 
 def product_modules() -> list[Any]:

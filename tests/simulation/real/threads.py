@@ -6,12 +6,14 @@ A broker's own loops (workers, reapers, schedulers, handler pools) run as they a
 from __future__ import annotations
 
 import queue
+import sys
 import threading as real_threading
 from collections import deque
 from collections.abc import Callable
 from types import SimpleNamespace, TracebackType
 from typing import Any
 
+from tests.simulation.real.lock_order import name_of
 from tests.simulation.real.runtime import Task, active, runtime
 
 _OUTSIDE: Any = object()
@@ -27,6 +29,10 @@ class Lock:
     reentrant = False
 
     def __init__(self) -> None:
+        maker = sys._getframe(1)
+        while maker.f_code.co_filename == __file__:
+            maker = maker.f_back
+        self.name = name_of(maker)
         self.owner: Any = None
         self.count = 0
         self.waiters: list[tuple[Task, object]] = []
@@ -36,6 +42,8 @@ class Lock:
         if self.reentrant and self.owner is me:
             self.count += 1
             return True
+        if me is not _OUTSIDE and me.held and blocking and timeout < 0:
+            self._check_order(me)
         while self.owner is not None:
             if not blocking:
                 return False
@@ -47,12 +55,20 @@ class Lock:
             if not runtime().block(None if timeout < 0 else timeout * 1000, token):
                 return False
         self.owner, self.count = me, 1
+        if me is not _OUTSIDE:
+            me.held.append(self.name)
         return True
+
+    def _check_order(self, me: Task) -> None:
+        if (violation := runtime().lock_order.taking(self.name, me.held)) is not None:
+            runtime().fail(violation)
 
     def release(self, *_: object) -> None:
         self.count -= 1
         if self.count > 0:
             return
+        if self.owner is not None and self.owner is not _OUTSIDE:
+            self.owner.held.remove(self.name)
         self.owner = None
         while self.waiters and (current := active()) is not None and not current.over:
             task, token = self.waiters.pop(0)
@@ -71,6 +87,8 @@ class RLock(Lock):
     """`threading.RLock`."""
 
     reentrant = True
+    _is_owned = Lock.locked
+    """By any simulated thread, as a real one tells it."""
 
 
 class Condition:
