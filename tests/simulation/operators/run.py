@@ -55,8 +55,9 @@ class Run:
 
     def __init__(self, seed: int, directory: Path) -> None:
         self.rng = rng = Random(f"{seed} operators")
-        self.wait_ms = 300_000
-        self.cluster = Cluster(seed, directory, rng.choices((1, 2, 3), (1, 2, 9))[0], CONFIG)
+        self.wait_ms = rng.choice((300_000, 300_000, 1_500))
+        config = CONFIG | {"odradek.election.wait.ms": str(self.wait_ms)}
+        self.cluster = Cluster(seed, directory, rng.choices((1, 2, 3), (1, 2, 9))[0], config)
         self.counts: Counter[str] = Counter()
         self.topics = [Topic(self.cluster, TopicPartition(name, 0)) for name in ("left", "right")]
         self.replicas = Replicas(self.cluster, self.topics, self.counts)
