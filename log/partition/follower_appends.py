@@ -1,7 +1,7 @@
 """Appending to a partition log as a follower, which stores batches as its leader sent them.
 
-The order is the leader's, because a failed check must leave what Kafka leaves: leader epoch, size limit, roll, producer
-state, write, and then what follows from the new log end offset.
+The order is the leader's, because a failed check must leave what Kafka leaves: leader epoch, roll, producer state,
+write, and then what follows from the new log end offset.
 """
 
 from __future__ import annotations
@@ -12,7 +12,6 @@ from typing import Final
 from odradek.log.errors import (
     NoDescriptorError,
     OffsetsOutOfOrderError,
-    RecordBatchTooLargeError,
     UnexpectedAppendOffsetError,
 )
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET
@@ -101,10 +100,8 @@ def _forget_epochs(log: PartitionLog) -> None:
 
 def _write(log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: list[_Produced], is_old: bool) -> None:
     local, size, last = log.local, info.valid_bytes, info.last_offset
-    if size > local.config.segment_bytes:
-        raise RecordBatchTooLargeError(
-            f"{log.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({local.config.segment_bytes})"
-        )
+    if size > local.config.segment_bytes:  # written under a higher limit: they get a segment of their own
+        size = local.config.segment_bytes
     try:
         if local.segments.active.should_roll(info.max_timestamp, last, size, log.env.clock.wall_ms()):
             log.roll(_base_for_roll(log, info, is_old))

@@ -19,6 +19,7 @@ LIMIT_MS = 60_000
 _BUSY_WAIT_MS = 2_000
 OWN = {
     "log.segment.bytes": ("500", "700", "1100"),
+    "replica.fetch.max.bytes": ("400", "1048576"),
     "log.cleaner.backoff.ms": ("150", "400", "5000"),
     "log.retention.check.interval.ms": ("500", "2000"),
     "replica.high.watermark.checkpoint.interval.ms": ("300", "5000"),

@@ -34,7 +34,6 @@ CONFIG = {
     "log.initial.task.delay.ms": "100",
     "log.index.interval.bytes": "150",
     "log.cleaner.min.cleanable.ratio": "0.01",
-    "replica.fetch.max.bytes": "490",  # a follower refuses a response that exceeds its segment size
     "replica.lag.time.max.ms": "600",
     "replica.fetch.wait.max.ms": "300",
     "replica.fetch.backoff.ms": "100",

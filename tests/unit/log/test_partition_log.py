@@ -189,6 +189,14 @@ def test_too_large_for_a_segment(log: PartitionLog) -> None:
 # ---- follower
 
 
+def test_a_follower_gives_batches_that_exceed_its_segment_size_a_segment_of_their_own(log: PartitionLog) -> None:
+    values = [b"x" * 1000, b"y" * 1000, b"z"]
+    for offset, value in enumerate(values):
+        append_as_follower(log, batch(value, base_offset=0).replace(bytes(8), offset.to_bytes(8), 1))
+    assert segment_bases(log) == [0, 1, 2]
+    assert contents(log) == list(enumerate(values))
+
+
 def leader_bytes(harness: Harness, tmp_path: Path, count: int, epoch: int = 0) -> bytes:
     leader = Harness(tmp_path / "leader", harness.config).open()
     for value in values(count):
