@@ -43,7 +43,7 @@ class RemoteReads:
     def max_wait_ms(self) -> int:
         return self._tiering.settings.fetch_max_wait_ms
 
-    def _batches(self, log: PartitionLog, offsets: range) -> Generator[RecordBatch | LegacyBatch, None, None]:
+    def batches(self, log: PartitionLog, offsets: range) -> Generator[RecordBatch | LegacyBatch, None, None]:
         try:
             self._tiering.remote_logs.of(log).refresh()
             if (view := self._views.known(log)) is None:
@@ -55,6 +55,16 @@ class RemoteReads:
                 position = segment.end_offset
         except StoreError as error:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
+
+    def has_records(self, log: PartitionLog) -> bool:
+        remote = self._tiering.remote_logs.of(log)
+        try:
+            remote.refresh()
+        except StoreError as error:
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
+        if (manifest := remote.manifest) is None:  # the objects may still be there
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "the partition's manifest is missing")
+        return manifest.end_offset > max(manifest.log_start_offset, log.log_start_offset)
 
     def look_up(
         self, lookups: Sequence[Callable[[], T]], timeout_ms: int, on_done: Callable[[list[T | Exception]], None]

@@ -1,6 +1,6 @@
 """DescribeLogDirs (key 35, versions 0-5): what each log directory of this broker holds.
 
-Odradek's tagged fields also report damage, and start a scrub of the named partitions.
+Odradek's tagged fields also report damage and `.salvaged` files, remove such files, and start a scrub.
 
 Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible; 3 a top-level error: not to be authorized is no
 longer an empty answer; 4 total and usable bytes of each directory (KIP-827); 5 whether a directory is cordoned,
@@ -18,6 +18,7 @@ from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log._disk import watched
 from odradek.log._watch import DiskWatch
+from odradek.log.management._set_aside import remove_set_aside, set_aside_sizes
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
@@ -32,6 +33,7 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResponse,
     DescribeLogDirsResult,
     DescribeLogDirsTopic,
+    SetAsideFile,
     UncheckedSegment,
 )
 
@@ -45,7 +47,7 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     if not broker.authorizer.authorize(call.connection, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME):
         return DescribeLogDirsResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     starts_scrub = call.request.start_scrub
-    if starts_scrub and not broker.authorizer.authorize(
+    if (starts_scrub or call.request.remove_set_aside) and not broker.authorizer.authorize(
         call.connection, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME
     ):
         return DescribeLogDirsResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
@@ -77,7 +79,22 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
         manager.log_manager.scrubber.request({log.topic_partition for log in logs} if wanted is None else wanted)
     if call.request.include_damage:
         _add_damage(response, manager.log_manager)
+        for result in (each for each in results if not each.error_code):
+            for log in by_directory.get(result.log_dir, ()):
+                response.set_aside += _set_aside(log, call.request.remove_set_aside)
     return response
+
+
+def _set_aside(log: PartitionLog, unwanted: list[SetAsideFile]) -> list[SetAsideFile]:
+    """What is left of its files. One that has changed since it was listed stays."""
+    (topic, partition), named = log.topic_partition, {(each.path, each.size) for each in unwanted}
+    files = [
+        SetAsideFile(topic=topic, partition=partition, path=os.path.join(log.directory, name), size=size)
+        for name, size in set_aside_sizes(log).items()
+    ]
+    if doomed := [os.path.basename(each.path) for each in files if (each.path, each.size) in named]:
+        remove_set_aside(log, doomed, "an operator has asked for it")
+    return [each for each in files if (each.path, each.size) not in named]
 
 
 def _add_damage(response: DescribeLogDirsResponse, logs: LogManager) -> None:

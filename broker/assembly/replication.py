@@ -89,8 +89,16 @@ def make_replica_manager(
     reporter = Reporter(config.broker_id, broker_epoch, channel)
     report = reporter.report
     set_aside = metrics.meter("kafka.server", "ReplicaManager", "RecordsSetAsidePerSec").mark
+    peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap))
     side = FollowerSide(
-        partitions, traffic, config.version, delayed.fetch.check_and_complete, rebuilds, report, set_aside
+        partitions,
+        traffic,
+        config.version,
+        delayed.fetch.check_and_complete,
+        rebuilds,
+        report,
+        set_aside,
+        peers.holding,
     )
     selector_class = config.get_optional_str("replica.selector.class")
     manager = ReplicaManager(
@@ -111,7 +119,7 @@ def make_replica_manager(
         workers=workers,
         report=report,
     )
-    _connect_replicas(manager, Peers(config, metadata_cache, partial(_connect, config, clock, wrap)), workers)
+    _connect_replicas(manager, peers, workers)
     manager._reporter = reporter
     manager.fetchers._directory_number = partial(_directory_number, log_manager)
     return manager

@@ -12,8 +12,11 @@ from collections.abc import Iterator
 from odradek.broker.replication._peers import NO_ANSWER, Peers
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
+from odradek.log.config import MAX_INT64
+from odradek.log.errors import StorageError
 from odradek.log.management.manager import LogManager
-from odradek.log.partition._damage import damage_of
+from odradek.log.partition._compacted import removals_of
+from odradek.log.partition._damage import damage_of, stored_from
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import HeldPartition, Holding, Offsets
 
@@ -27,10 +30,18 @@ def holding_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> 
     if log is None or not logs.env.disks[log.parent_dir].responds:
         return Holding(is_readable=False)
     damage = [Offsets(start=each.first_offset, end=each.last_offset + 1) for each in damage_of(log)]
-    clean_offset = -1 if logs.cleaner is None else log.log_start_offset
+    holding = Holding(clean_offset=-1 if logs.cleaner is None else log.log_start_offset, damage=damage, size=log.size)
+    try:
+        cleaned = logs.first_dirty_offset(log)
+        removals = removals_of(log, cleaned)
+    except StorageError:
+        return Holding(is_readable=False)
     if logs.cleaner is not None and log.config.compact and not damage and partitions.availability.obstacle(tp) is None:
-        clean_offset = max(clean_offset, logs.first_dirty_offset(log))
-    return Holding(clean_offset=clean_offset, damage=damage)
+        holding.clean_offset = max(holding.clean_offset, cleaned)
+    holding.removed_below = max(removals.removed_below, removals.cleaning_below)
+    holding.unknown_below, holding.settled_below = removals.unknown_below, max(cleaned, *removals)
+    holding.stored_from = first if (first := stored_from(log)) < log.log_end_offset else MAX_INT64
+    return holding
 
 
 def removable_below(partitions: Partitions, peers: Peers, tp: TopicPartition) -> int:

@@ -39,16 +39,12 @@ class Completeness:
     """Of one partition. Guarded by the partition's lock."""
 
     __slots__ = (
-        "copied_from", "dispute", "doubt", "guidance", "has_eligible", "inherited_start",
+        "dispute", "doubt", "guidance", "has_eligible",
         "is_listed", "led_from", "led_up_to", "store_wait", "unclean_epoch", "wanted_epoch", "was_out",
     )  # fmt: skip
 
     def __init__(self, doubt: Doubt = Doubt.NONE) -> None:
         self.doubt = doubt
-        self.copied_from: int | None = None
-        """The leader from which a compacted log is being copied whole, until the replica joins or leaves the ISR."""
-        self.inherited_start = -1
-        """The log start offset that another release left. It is recorded once a second replica has the same."""
         self.guidance = UNGUARDED
         self.is_listed = False
         """Whether the ISR had this replica when the controller last told."""
@@ -69,8 +65,6 @@ class Completeness:
 
     def note_isr(self, *, is_listed: bool, leads: bool = False) -> None:
         """From LeaderAndIsr; and from UpdateMetadata, which alone tells a follower that it has joined."""
-        if is_listed != self.is_listed:
-            self.copied_from = None
         self.is_listed = is_listed
         if not is_listed:
             self.was_out = True

@@ -67,8 +67,11 @@ class RemoteTier(Protocol):
     def legacy_offsets(self, log: PartitionLog, timestamp: int, max_offsets: int, may_block: bool) -> list[int]:
         """`legacy_offsets_before` over both tiers. Raises `StoreNeededError` or `ApiError`."""
 
-    def _batches(self, log: PartitionLog, offsets: range) -> Generator[RecordBatch | LegacyBatch, None, None]:
+    def batches(self, log: PartitionLog, offsets: range) -> Generator[RecordBatch | LegacyBatch, None, None]:
         """For a repair: the stored batches of the offsets, local or not. Blocks, and raises `ApiError`."""
+
+    def has_records(self, log: PartitionLog) -> bool:
+        """Whether the store may have any from the log start offset on. Blocks, and raises `ApiError`."""
 
     def look_up(
         self, lookups: Sequence[Callable[[], T]], timeout_ms: int, on_done: Callable[[list[T | Exception]], None]

@@ -170,7 +170,7 @@ def start_for_lagging(partition: Partition, data: FetchPartitionData) -> int:
     if log is None or log.recorded_start == log.log_start_offset:
         return -1
     has_records = 0 <= data.log_start_offset < data.fetch_offset
-    if has_records and log.log_start_offset != partition._completeness.inherited_start:
+    if has_records and log.log_start_offset != log.notes.inherited_start:
         with suppress(StorageError):
             log.lower_unrecorded_start(data.log_start_offset)
     return log.recorded_start

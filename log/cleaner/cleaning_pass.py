@@ -16,6 +16,7 @@ from odradek.log.cleaner.swap import replace_segments
 from odradek.log.errors import LogCleaningAbortedError
 from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.segment import LogSegment, SegmentOffsetOverflowError
+from odradek.log.partition._compacted import Removals, change_removals, removals_of
 from odradek.log.partition._damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._bulk import HEADERS
@@ -74,10 +75,18 @@ class Cleaner:
             load_factor=self._load_factor,
             io_buffer_size=self._io_buffer_size,
         )
+        is_recorded = log.env.seals_segments
+        if is_recorded:  # first: a swap may outlast a crash
+            found = removals_of(log, target.first_dirty_offset, reads=True)
+            limit = min(plan.removable_below, target.cleanable_end)
+            change_removals(log, found, lambda known: known.joined(Removals(known.cleaning_below, 0, 0, limit)))
         try:
             end, stats = self._run(plan, partial(self._progress, log), partial(self._replace, log))
         except SegmentOffsetOverflowError as error:
             self._split(log, target.cleanable_end, error)
+        if is_recorded:
+            removed = Removals(stats.removed_below)
+            change_removals(log, found, lambda known: known.joined(removed)._replace(cleaning_below=0))
         if stats.map_full:
             logger.info("%s: the offset map is full at offset %d", log.topic_partition, end - 1)
         return end, stats

@@ -45,6 +45,8 @@ class CleanerStats:
     """Tombstones and markers that have to wait for another replica."""
     has_skipped: bool = False
     """Whether a tombstone that no cleaning has seen lies below the first dirty offset, which is therefore wrong."""
+    removed_below: int = 0
+    """The offset after the last tombstone or marker that has expired."""
 
     @property
     def elapsed_seconds(self) -> float:
@@ -108,6 +110,8 @@ class RetentionRules:
             outlived = self.transactions.on_control_batch(batch)
             horizon = batch.delete_horizon_ms
             discard = outlived and not self._is_held(batch) and horizon is not None and horizon <= self.now_ms
+            if discard and batch.record_count:
+                self.stats.removed_below = batch.last_offset + 1
         else:
             discard = self.transactions.on_data_batch(batch)
         if batch.has_producer_id:
@@ -165,9 +169,12 @@ class RetentionRules:
         if self._is_held(batch):
             return True
         if batch.magic < 2:
-            return self.keep_legacy_tombstones
-        horizon = batch.delete_horizon_ms
-        return horizon is None or self.now_ms < horizon
+            is_kept = self.keep_legacy_tombstones
+        else:
+            is_kept = (horizon := batch.delete_horizon_ms) is None or self.now_ms < horizon
+        if not is_kept:
+            self.stats.removed_below = offset + 1
+        return is_kept
 
     def _is_held(self, batch: RecordBatch | LegacyBatch) -> bool:
         is_held = batch.last_offset >= self.removable_below

@@ -10,6 +10,8 @@ from odradek.log.files.checkpoint import _read_checked, _write_checked, fsync_di
 from odradek.log.files.handles import unlink_if_exists
 
 DAMAGE_FILE = "damaged-offsets"
+FILE_IS_GONE = "the file is missing or empty"
+"""The reason for a segment of which nothing is left."""
 
 
 class Damage(NamedTuple):

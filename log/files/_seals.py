@@ -20,6 +20,7 @@ from odradek.log.files.spare_descriptors import open_with_spare
 
 # Kafka and earlier releases change segments without regard to seals, and remove `.deleted` files when they start.
 SEAL_SUFFIX = ".seal" + DELETED_SUFFIX
+REMOVALS_FILE = "removals" + DELETED_SUFFIX
 UNKNOWN = -1
 
 

@@ -1,4 +1,4 @@
-"""Keeps what recovery removes from a log, in `.salvaged` files that no broker reads or deletes."""
+"""Keeps what recovery removes from a log, in `.salvaged` files that no broker serves."""
 
 from __future__ import annotations
 

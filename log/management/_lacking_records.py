@@ -1,4 +1,4 @@
-"""Compares a compacted log with the other copy that is to replace it, which may have lost records without knowing.
+"""Compares a compacted log with another copy: either may have lost records without knowing.
 
 Compaction explains a missing record if it was aborted, if a later one has its key, or if it is a tombstone whose key
 has no value in the copy. The comparison errs towards a loss: the later record may be one that this replica lacks.
@@ -8,23 +8,27 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from hashlib import md5
-from itertools import islice
+from heapq import merge
+from itertools import chain, islice
+from operator import attrgetter
 from typing import NamedTuple
 
 from odradek.log.errors import LogError
+from odradek.log.files._batch_scan import intact_in
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.record import iter_keys
+from odradek.log.records.record import ControlType, control_type_of, iter_keys, iter_records
 
-RECORDS_PER_PASS = 500_000
+_RECORDS_PER_PASS = 500_000
 """Bounds the memory, to about 100 MB."""
 
-Batches = Iterable[RecordBatch | LegacyBatch]
+_Batches = Iterable[RecordBatch | LegacyBatch]
 
 
 class _Record(NamedTuple):
@@ -34,8 +38,8 @@ class _Record(NamedTuple):
 
 
 def lacking_offsets(
-    own: Batches,
-    replacement: Callable[[], Batches],
+    own: _Batches,
+    replacement: Callable[[], _Batches],
     aborted: Iterable[AbortedTxn],
     offsets: range,
     *,
@@ -50,7 +54,7 @@ def lacking_offsets(
     for each in sorted(aborted, key=lambda each: each.first_offset):
         aborts[each.producer_id].append((each.first_offset, each.last_offset))
 
-    def records(batches: Batches) -> Iterator[_Record]:
+    def records(batches: _Batches) -> Iterator[_Record]:
         for batch in (each for each in batches if _is_visible(each, aborts)):
             with suppress(LogError):  # no consumer can read it either
                 for offset, key, has_value in iter_keys(batch, STORED_DECOMPRESSION_LIMIT):
@@ -60,7 +64,7 @@ def lacking_offsets(
                         yield _Record(offset, offset.to_bytes(8), has_value=True)
 
     missing = _difference(records(own), records(replacement()))
-    while newest := {each.key_digest: each for each in islice(missing, RECORDS_PER_PASS)}:
+    while newest := {each.key_digest: each for each in islice(missing, _RECORDS_PER_PASS)}:
         has_older_value: dict[bytes, bool] = {}
         for record in records(replacement()):
             if (lost := newest.get(record.key_digest)) is not None:
@@ -86,3 +90,42 @@ def _difference(own: Iterator[_Record], other: Iterator[_Record]) -> Iterator[_R
             reached = following.offset
         if reached != record.offset:
             yield record
+
+
+def proves_loss(log: PartitionLog, start: int, gaps: Sequence[range], theirs: Callable[[], _Batches]) -> bool:
+    """Whether no compaction of the log from `start` on could have left these gaps, whose batches are `theirs`.
+
+    A cleaning goes from the start of the log, and keeps the newest committed record of each key. Raises `OSError`.
+    """
+
+    def own() -> _Batches:
+        for segment in log.local.segments.from_floor(start):
+            found = (each.batch for each in intact_in(segment.records, segment.base_offset))
+            yield from (batch for batch in found if batch.last_offset >= start)
+
+    digests = set[bytes]()
+    for offset, key in islice(chain.from_iterable(map(_keys, own())), _RECORDS_PER_PASS):
+        if offset >= gaps[-1].start:
+            break
+        if key is None or (digest := md5(key, usedforsecurity=False).digest()) in digests:
+            return True
+        digests.add(digest)
+    aborted = _aborted(merge(own(), theirs(), key=attrgetter("last_offset")))
+    return next(lacking_offsets(theirs(), own, aborted, range(start, log.log_end_offset)), None) is not None
+
+
+def _keys(batch: RecordBatch | LegacyBatch) -> Iterator[tuple[int, bytes | None]]:
+    if not (isinstance(batch, RecordBatch) and batch.is_control):
+        with suppress(LogError):
+            yield from ((offset, key) for offset, key, _ in iter_keys(batch, STORED_DECOMPRESSION_LIMIT))
+
+
+def _aborted(batches: _Batches) -> Iterator[AbortedTxn]:
+    """By the markers, since a transaction index goes with its segment."""
+    ends: dict[int, int] = {}
+    for batch in batches:
+        if isinstance(batch, RecordBatch) and batch.is_control:
+            producer, marker = batch.producer_id, next(iter_records(batch), None)
+            if marker is not None and control_type_of(marker.key) is ControlType.ABORT:
+                yield AbortedTxn(producer, ends.get(producer, 0), batch.last_offset, 0)
+            ends[producer] = batch.last_offset

@@ -1,4 +1,4 @@
-"""Markers for the transactions whose own were among offsets that are given up.
+"""Markers for the transactions whose own were among offsets that are given up, and markers that lost their records.
 
 Without one, a transaction would hold the last stable offset back for ever, or take the outcome of its producer's next.
 The transaction index tells which were aborted. If that is damaged too, they all count as aborted.
@@ -10,7 +10,11 @@ and followers to the end of a log that ends there.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import takewhile
 
+from odradek.log.errors import CorruptRecordError
+from odradek.log.files.file_records import parse_batch
 from odradek.log.partition._producer_replay import load_producers, producers_before, stored_producers
 from odradek.log.partition._segment_check import SegmentCheck
 from odradek.log.partition.partition_log import PartitionLog
@@ -55,6 +59,30 @@ def with_lost_markers(
             load_producers(producers, (batch,))
         yield batch
     yield from markers_below(check.expected.offsets.stop)
+
+
+def outlived_aborts(log: PartitionLog, end: int, batches: Iterable[Batch]) -> dict[int, int]:
+    """The first offsets, by producer, of the transactions in `batches` that the log aborts from `end` on, unindexed.
+
+    Its cleaner has removed their records, and with them the index entries that would hide another copy's from readers.
+    Raises `OSError`.
+    """
+    opened: dict[int, int] = {}
+    for batch in batches:
+        if isinstance(batch, RecordBatch) and batch.is_control:
+            opened.pop(batch.producer_id, None)
+        elif isinstance(batch, RecordBatch) and batch.is_transactional:
+            opened.setdefault(batch.producer_id, batch.base_offset)
+    found = {}
+    with suppress(CorruptRecordError):  # the damage may hide another marker
+        for segment in takewhile(lambda each: opened and not each.broken, log.local.segments.from_floor(end)):
+            for batch in (parse_batch(data) for _, data in segment.records.batches()):
+                batch.ensure_valid()
+                if isinstance(batch, RecordBatch) and batch.is_control and batch.producer_id in opened:
+                    first, marker = opened.pop(batch.producer_id), _marker_of(batch)
+                    if marker and marker[0].control_type is ControlType.ABORT and batch.delete_horizon_ms is not None:
+                        found[batch.producer_id] = first
+    return found
 
 
 class _Outcomes:

@@ -1,7 +1,7 @@
 """Puts records from another copy of a log in the place of damaged segments.
 
 1. New segments are written under `.cleaned` names and synced. They get their indexes from a replay of the producers.
-2. The damaged bytes are copied to `.salvaged` files, and so are segments with records that the new ones should have.
+2. If the new segments lack records, the damaged bytes and the segments that have them are copied to `.salvaged` files.
 3. If the log's producer state was made without the damaged batches, it is made again, with what follows from it.
 4. The cleaner's swap puts the new segments in place. Only after its first step does a seal go, which may be all that
    shows a loss.
@@ -18,15 +18,16 @@ import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
-from itertools import pairwise
+from itertools import chain, islice, pairwise
 
 from odradek.log._disk import watched
 from odradek.log.cleaner.output import new_cleaned_segment, write_batch
 from odradek.log.cleaner.swap import replace_segments
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
-from odradek.log.files._batch_scan import intact_in
-from odradek.log.files._seals import Seal, unseal, write_seal
+from odradek.log.files._batch_scan import first_offset_of, intact_in
+from odradek.log.files._damage_file import FILE_IS_GONE, Damage
+from odradek.log.files._seals import Seal, sync_seals, unseal, write_seal
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.names import CLEANED_SUFFIX, SWAP_SUFFIX
@@ -34,6 +35,7 @@ from odradek.log.files.salvage import _salvage_range
 from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.management._lacking_records import lacking_offsets
 from odradek.log.management.manager import LogManager
+from odradek.log.partition._damage import announce, report_damage
 from odradek.log.partition._producer_replay import (
     _intact_batches,
     load_producers,
@@ -46,7 +48,7 @@ from odradek.log.partition._segment_check import SegmentCheck
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_snapshot import encode_snapshot
 from odradek.log.producers.producer_state import ProducerStateManager
-from odradek.log.records._stored_checks import verified
+from odradek.log.records._stored_checks import is_given_up, verified
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 
@@ -98,12 +100,31 @@ def record_loss(log: PartitionLog, offset: int) -> None:
     with log.io("recording damage"), log.lock, log.files_lock:
         if not gap or segments.floor(gap.start) is not before or segments.get(gap.stop) is None:
             return
-        write_seal(log.directory, gap.start, Seal.of_loss(gap.stop))
-        if gap.start != check.base_offset:
-            lost = log.local.new_segment(gap.start)
-            lost.become_inactive()
-            segments.add(lost)
+        _add_lost_segment(log, gap)
     scrub_segment(log, gap.start)
+
+
+def record_lost_front(log: PartitionLog, offsets: range) -> None:
+    """Another replica has records before this log's first segment: they become a lost one. Raises `StorageError`."""
+    with log.io("recording damage"), log.lock, log.files_lock:
+        if log.offline or log.local.segments.first_base_offset != offsets.stop:
+            return
+        _add_lost_segment(log, offsets)
+        report_damage(log, Damage(offsets.start, offsets.start, offsets.stop - 1, FILE_IS_GONE))
+        log.lower_unrecorded_start(offsets.start)
+        if log.high_watermark == offsets.stop:  # only the start may have raised it
+            log.update_high_watermark(offsets.start)
+    scrub_segment(log, offsets.start)
+    announce(log)  # the damage lay below the start when it was reported
+
+
+def _add_lost_segment(log: PartitionLog, offsets: range) -> None:
+    write_seal(log.directory, offsets.start, Seal.of_loss(offsets.stop))
+    if log.local.segments.get(offsets.start) is None:
+        sync_seals(log.directory, [offsets.start])  # once the file is there, nothing else shows the loss
+        lost = log.local.new_segment(offsets.start)
+        lost.become_inactive()
+        log.local.segments.add(lost)
 
 
 class Splice:
@@ -112,7 +133,10 @@ class Splice:
     Raises `LogChangedError`, and `OSError` if the new segments would not fit on the disk.
     """
 
-    def __init__(self, logs: LogManager, log: PartitionLog, first_base_offset: int, end_offset: int) -> None:
+    def __init__(
+        self, logs: LogManager, log: PartitionLog, first_base_offset: int, end_offset: int, growth: int = 0
+    ) -> None:
+        """`growth` is how many bytes the log is expected to gain. They may take half of the free space."""
         self._logs = logs
         self._log = log
         with log.lock:
@@ -122,8 +146,9 @@ class Splice:
         self._new: list[LogSegment] = []
         self._last_markers: dict[int, int] = {}
         """Their offsets in the new segments, by producer."""
+        self._has_given_up = False
         self._check_unchanged()
-        self._check_space(self.old)
+        self._check_space(self.old, 2 * growth)
 
     def run(
         self,
@@ -131,12 +156,13 @@ class Splice:
         swapping: AbstractContextManager[object],
         *,
         is_mixed: bool = False,
+        has_lost: bool = False,
         on_lacking: Callable[[int], None] | None = None,
     ) -> None:
         """`swapping` is entered around the swap. `is_mixed`: the batches are of differently compacted copies.
 
-        With `on_lacking`, they are compared with the intact ones that they replace. If they lack records, it is told
-        how many, and may raise to refuse them.
+        `has_lost`: they leave out offsets that were given up. With `on_lacking`, they are compared with the intact ones
+        that they replace. If they lack records, it is told how many, and may raise to refuse them.
 
         Raises what `batches` raises, `LogError`, and `OSError` if the new files cannot be written. The log is then as
         before, unless its directory has failed.
@@ -148,10 +174,10 @@ class Splice:
                 stack.callback(cleaner.manager.resume, tp)
             stack.callback(self._discard_unused)
             producers = log.reading(lambda: producers_before(log, self.offsets.start, is_compacted=is_mixed))
-            self._write(verified(batches, self.offsets), producers)
-            if on_lacking is not None:
-                self._keep_lacking(on_lacking)
-            self._set_aside()
+            self._write(batches, producers)
+            lacks_records = on_lacking is not None and self._keep_lacking(on_lacking)
+            if lacks_records or has_lost or self._has_given_up:
+                self._set_aside()
             if not self._is_stored(producers, is_mixed):
                 self._rebuild_later_state(producers)
             if cleaner is not None:
@@ -168,16 +194,19 @@ class Splice:
         if not (self.old and is_same) or log.offline or (log.directory, log.local.truncations) != self._basis:
             raise LogChangedError(f"{log.topic_partition} has changed during its repair")
 
-    def _check_space(self, copied: Iterable[LogSegment]) -> None:
-        space, needed = watched(os.statvfs, self._log.parent_dir), sum(each.size for each in copied)
+    def _check_space(self, copied: Iterable[LogSegment], more: int = 0) -> None:
+        space, needed = watched(os.statvfs, self._log.parent_dir), sum(each.size for each in copied) + more
         if space.f_bavail * space.f_frsize < needed:  # a full disk would take the other partitions offline
             raise OSError(errno.ENOSPC, f"the repair needs {needed} bytes of free space", self._log.parent_dir)
 
     def _write(self, batches: Iterable[Batch], producers: ProducerStateManager) -> None:
         """A segment of a compacted log is split where another copy has more than fits."""
         limit = max(self._log.config.segment_bytes, *(each.size for each in self.old))
-        target = self._begin(self.offsets.start)
-        for batch in batches:
+        is_first = self.offsets.start == self._log.local.segments.first_base_offset  # a log can start inside a batch
+        checked = verified(batches, range(0 if is_first else self.offsets.start, self.offsets.stop))
+        first = list(islice(checked, 1))
+        target = self._begin(min([self.offsets.start, *map(first_offset_of, first)]))
+        for batch in chain(first, checked):
             index, times = target.offset_index, target.time_index
             is_full = target.size + batch.size_in_bytes > limit or index.is_full or times.is_full
             if target.size and (is_full or not target.can_convert(batch.last_offset)):
@@ -185,6 +214,7 @@ class Splice:
             write_batch(target, batch, batch.view)
             if isinstance(batch, RecordBatch):
                 load_producers(producers, (batch,), target.txn_index)
+                self._has_given_up |= is_given_up(batch)
                 if batch.is_control:
                     self._last_markers[batch.producer_id] = batch.last_offset
         for segment in self._new:
@@ -199,7 +229,7 @@ class Splice:
         self._new.append(new_cleaned_segment(log.directory, base_offset, log.config, now_ms, log.env.bound))
         return self._new[-1]
 
-    def _keep_lacking(self, on_lacking: Callable[[int], None]) -> None:
+    def _keep_lacking(self, on_lacking: Callable[[int], None]) -> bool:
         log, segments = self._log, self._log.local.segments
         after = [*self._new, *segments.from_floor(self.offsets.stop)]
         lacking = lacking_offsets(
@@ -217,6 +247,7 @@ class Splice:
             self._check_space(kept)
             for segment in kept:
                 _salvage_range(segment.records, range(segment.size))
+        return bool(counts)
 
     def _intact_old(self) -> Iterator[Batch]:
         for segment in self.old:
@@ -224,6 +255,7 @@ class Splice:
                 yield from intact_batches(segment, check)
 
     def _set_aside(self) -> None:
+        self._log.notes.has_set_aside = True
         damaged = {each.segment for each in self._log.damage}
         for segment in (each for each in self.old if each.base_offset in damaged):
             check = inspect_segment(self._log, segment.base_offset)

@@ -21,7 +21,7 @@ from odradek.log.errors import (
 )
 from odradek.log.files._read_errors import UnreadableError
 from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
-from odradek.log.files._seals import is_seal, unseal
+from odradek.log.files._seals import REMOVALS_FILE, is_seal, unseal
 from odradek.log.files.checkpoint import (
     START_CHECKPOINT,
     _intact_entries,
@@ -248,7 +248,7 @@ class _Loader:
         for name in file_names(self.directory):
             if is_rebuild_marker(name):
                 discard_rebuild(self.directory, name)
-            elif is_seal(name):
+            elif is_seal(name) or name == REMOVALS_FILE:
                 continue
             elif name.endswith(DELETED_SUFFIX) and not name.endswith(".checkpoint.deleted"):
                 unlink_if_exists(self._in_dir(name))

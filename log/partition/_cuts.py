@@ -26,7 +26,7 @@ from odradek.log.files.salvage import is_torn_write, salvage_segment, salvage_ta
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
-from odradek.log.partition._damage import drop_missing_from
+from odradek.log.partition._damage import announce, drop_missing_from
 from odradek.log.partition._producer_replay import rebuild_producer_state
 from odradek.log.partition._scrubbing import scrub_segment
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
@@ -77,8 +77,8 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
         unseal(log.directory, (each.base_offset for each in local.segments.from_floor(offset)))
         if (salvages or keeps_damage) and (size := segment._size_below(offset)) < segment.size:
             salvage_tail(segment.records, size)
-        if salvages:
-            _salvage(log, local.segments.from_floor(offset)[1:])
+        if salvages or keeps_damage:
+            _salvage(log, local.segments.from_floor(offset)[1:] if salvages else ())
         discard_snapshots_of(log, local.truncate_to(offset))
         log.log_start_offset = min(offset, log.log_start_offset)
         rebuild_producer_state(log.producers, local.segments, log.log_start_offset, offset, log.env.clock.wall_ms())
@@ -225,6 +225,8 @@ def _salvage(log: PartitionLog, segments: Sequence[LogSegment]) -> None:
     for segment in reversed(segments):
         salvage_segment(segment.records)
     fsync_directory(log.directory)
+    log.notes.has_set_aside = log.notes.awaits_return = True
+    announce(log)
 
 
 def _sync_end(log: PartitionLog) -> None:

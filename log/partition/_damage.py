@@ -25,8 +25,8 @@ from collections.abc import Callable, Iterable
 
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files._damage_file import FILE_IS_GONE, write_damage
 from odradek.log.files._damage_file import Damage as Damage
-from odradek.log.files._damage_file import write_damage
 from odradek.log.files._seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._missing import Missing, MissingRanges
@@ -38,6 +38,18 @@ logger = logging.getLogger("log.partition_log")
 def damage_of(log: LogBase) -> list[Damage]:
     """In the order of offsets, without what lies below the start of the local log."""
     return [each for each in log.damage if each.last_offset >= log.local_log_start_offset]
+
+
+def stored_from(log: LogBase) -> int:
+    """The recorded start, or the offset after the first segments if their files are gone."""
+    segments, start = log.local.segments, log.recorded_start
+    gone = {each.segment: each.last_offset + 1 for each in log.damage if each.reason == FILE_IS_GONE}
+    for segment in segments.from_floor(start) or list(segments):
+        if segment.base_offset in gone:
+            start = gone[segment.base_offset]
+        elif segment.size:
+            break
+    return max(start, log.recorded_start, segments.first_base_offset or 0)
 
 
 def suspect(log: LogBase, offset: int | None = None) -> None:
@@ -122,12 +134,18 @@ def change_damage(log: LogBase, change: Callable[[list[Damage]], Iterable[Damage
             logger.info("%s: no longer damaged: %s", log.topic_partition, each)
             log.env.damage_repaired.mark()
 
-    def announce() -> None:
+    if announces:
+        announce(log)
+
+
+def announce(log: LogBase) -> None:
+    """Have the listeners told that the log needs attention."""
+
+    def tell() -> None:
         for listener in log.env.damage_listeners:
             listener(log.topic_partition)
 
-    if announces:
-        log.env.scheduler.schedule_once("announce-damage", announce)
+    log.env.scheduler.schedule_once("announce-damage", tell)
 
 
 def _overlaps(damage: Damage, others: Iterable[Damage]) -> bool:

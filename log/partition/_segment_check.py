@@ -12,7 +12,7 @@ from pathlib import Path
 from odradek.log._disk import watched
 from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import UNREADABLE, BatchScan, Broken, EpochAt, Intact
-from odradek.log.files._damage_file import Damage
+from odradek.log.files._damage_file import FILE_IS_GONE, Damage
 from odradek.log.files._read_errors import read_file
 from odradek.log.files._seals import UNKNOWN, Seal
 from odradek.log.files.file_range import OpenFile
@@ -192,7 +192,7 @@ class SegmentCheck:
         written = self.expected.size if seal is None else seal.size
         following = self.intact[-1][1].stop if self.intact else offsets.start
         had = "more" if written == UNKNOWN else written
-        reason = f"the file has {size} bytes, but had {had}" if size else "the file is missing or empty"
+        reason = f"the file has {size} bytes, but had {had}" if size else FILE_IS_GONE
         is_short = written is not None and (written == UNKNOWN or size < written) and following < offsets.stop
         if is_short and not any(size in positions for positions in self.broken):
             self._note_damage(range(following, offsets.stop), reason)

@@ -22,6 +22,7 @@ from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, DirectoryKind, is_of_segment, offset_of, parse_dir_name
 from odradek.log.files.open_file_bound import NO_DESCRIPTOR
 from odradek.log.partition._missing import NOTHING_MISSING, Cause, Missing
+from odradek.log.partition._notes import LogNotes
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local_log import LocalLog
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
@@ -55,6 +56,7 @@ class LogBase:
         "metadata_dirty",
         "missing",
         "name_is_durable",
+        "notes",
         "offline",
         "producers",
         "recorded_start",
@@ -80,6 +82,7 @@ class LogBase:
         self._stored_start = log_start_offset
         self.missing = NOTHING_MISSING
         """Lock-free: replaced as a whole, under `files_lock`."""
+        self.notes = LogNotes()
         self.leader_epoch_cache = epochs
         self.producers = producers
         self.topic_id = topic_id

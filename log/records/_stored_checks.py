@@ -46,11 +46,16 @@ def is_complete(data: Buffer, start: int) -> bool:
     return True
 
 
+def is_given_up(batch: RecordBatch) -> bool:
+    """Whether it ends a run of offsets that an operator has given up. The cleaner's empty batches have a producer."""
+    return not (batch.record_count or batch.has_producer_id)
+
+
 def shows_compaction(batch: _Batch, start: int) -> bool:
     """Whether a cleaner has changed the batch, or removed records between `start` and it. Raises `LogError`."""
     if isinstance(batch, RecordBatch):
-        if not (batch.record_count or batch.has_producer_id):
-            return False  # it ends offsets that an operator has given up
+        if is_given_up(batch):
+            return False
         if batch.delete_horizon_ms is not None or batch.record_count <= batch.last_offset_delta:
             return True
     return _lacks_records(batch, start)

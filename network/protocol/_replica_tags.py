@@ -154,6 +154,15 @@ class Holding(Message, flexible=0):
     damage: list[Offsets] = array(Offsets)
     is_readable: bool = boolean(default=True)
     """False if it has no log, or its disk hangs."""
+    removed_below: int = int64(tag=0)
+    """The offset after the last tombstone or transaction marker that compaction has removed."""
+    unknown_below: int = int64(default=-1, tag=1)
+    """Another release may have removed some below this offset; -1 from one that keeps no record."""
+    settled_below: int = int64(tag=2)
+    """No record is left that a tombstone or marker below this offset deletes."""
+    stored_from: int = int64(default=-1, tag=3)
+    """Its segment files begin here; -1 from a release that does not tell."""
+    size: int = int64(tag=4)
 
 
 class HeldPartition(Struct):

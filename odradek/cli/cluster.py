@@ -247,6 +247,7 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
         "under_min_isr": list(map(str, picture.under_min_isr)),
         "not_preferred": list(map(str, picture.not_preferred)),
         "damage": [each.facts() for each in picture._damage],
+        "set_aside_bytes": {str(broker): size for broker, size in picture.set_aside_bytes.items()},
         "scrub_age_ms": {str(broker): age for broker, age in picture._scrub_ages_ms.items()},
         "never_scrubbed": picture._unscrubbed,
         "reassigning": list(map(str, picture.reassigning)),
@@ -278,7 +279,7 @@ def _damage_text(picture: Picture) -> str:
 
 def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> None:
     metadata = picture.metadata
-    leaders, lag = picture.leaders, picture.largest_lag
+    leaders, lag, aside = picture.leaders, picture.largest_lag, sum(picture.set_aside_bytes.values())
     disks = [each for each in picture.disks if each.used is not None]
     fullest = max(disks, key=lambda disk: disk.used or 0, default=None)
     lines = [
@@ -290,6 +291,7 @@ def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> No
         ("Under-replicated", str(len(picture.under_replicated))),
         ("Under min ISR", str(len(picture.under_min_isr))),
         ("Damage", _damage_text(picture)),
+        *([("Set aside", f"{decimal(aside)}; `odradek log set-aside` lists the files")] if aside else []),
         ("Reassigning", str(len(picture.reassigning))),
         ("Leaders", f"{min(leaders.values(), default=0)} to {max(leaders.values(), default=0)} per broker, "
                     f"{len(picture.not_preferred)} not preferred"),

@@ -97,6 +97,8 @@ class Picture:
     tiering: dict[int, str] = field(default_factory=dict)
     """By broker: what is wrong with its remote store or its tasks there."""
     _damage: list[Damaged] = field(default_factory=list)
+    set_aside_bytes: dict[int, int] = field(default_factory=dict, kw_only=True)
+    """Of the `.salvaged` files, by broker that has some."""
     _scrub_ages_ms: dict[int, int] = field(default_factory=dict)
     """By broker: how long ago its last pass ended. Apache Kafka and earlier releases have no scrub."""
     _unscrubbed: list[int] = field(default_factory=list)
@@ -204,6 +206,7 @@ def look(client: ClusterClient) -> Picture:
         except (ApiError, CommandError, ConnectionFailed):
             picture.silent = sorted({*picture.silent, broker})
     picture._damage = damaged(metadata, answers)
+    picture.set_aside_bytes = {n: sum(f.size for f in each.set_aside) for n, each in answers.items() if each.set_aside}
     picture._scrub_ages_ms = {broker: each.scrub_age_ms for broker, each in answers.items() if each.scrub_age_ms >= 0}
     picture._unscrubbed = [n for n in sorted(metadata.brokers) if not (n in answers and answers[n].scrub_has_completed)]
     picture._unchecked = unchecked(answers)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from odradek.cli import _give_up, _scrub
+from odradek.cli import _give_up, _scrub, _set_aside
 from odradek.cli.log_decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
 from odradek.cli.output import is_for_people, item, line, output_option
 from odradek.client.errors import CommandError
@@ -28,6 +28,7 @@ def command() -> None:
 
 command.add_command(_scrub.command)
 command.add_command(_give_up.command)
+command.add_command(_set_aside.command)
 
 
 @command.command("dump")

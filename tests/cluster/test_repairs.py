@@ -179,7 +179,7 @@ def test_a_record_flips_while_the_leader_runs(new_orders):
     assert orders.read() == orders.expected
     eventually(lambda: leader_of(orders, TOPIC) != 1, "the resignation")
     orders.check()
-    assert len(orders.files("*.salvaged")) == 1
+    assert not orders.files("*.salvaged")
     eventually(lambda: len({log_content(each, TOPIC, 0) for each in orders.brokers}) == 1)
 
 
@@ -289,6 +289,18 @@ def test_offsets_without_a_good_copy_are_given_up(new_orders):
         orders.expected.pop(bytes(record.key), None)
     for number in range(3):
         orders.check(number)
+    listed = orders.command("log", "set-aside", "--json").json
+    assert {each["file"]: each["bytes"] for each in listed} == {
+        str(path): lost.size_in_bytes for number in range(3) for path in orders.files("*.salvaged", number)
+    }
+    assert orders.command("cluster", "health", "--json").json["set_aside_bytes"] == dict.fromkeys(
+        "012", lost.size_in_bytes
+    )
+    assert "`odradek log set-aside` lists" in orders.command("cluster", "health").out
+    assert (
+        "Removed 1 file" in orders.command("log", "set-aside", "--remove", "--broker-list", "1", "--topic", TOPIC).err
+    )
+    assert [len(orders.files("*.salvaged", number)) for number in range(3)] == [1, 0, 1]
     assert "Nothing was given up" in orders.command("log", "give-up", "orders:0").err
 
 

@@ -23,15 +23,17 @@ from typing import IO
 
 from odradek.broker.replication._repair.copies import CompactedError, Copies, Copy, NoCopyError, Waiver
 from odradek.broker.replication.partition import Partition
+from odradek.log.config import MAX_INT64
+from odradek.log.files._damage_file import FILE_IS_GONE
 from odradek.log.files.file_records import parse_batch
-from odradek.log.management._compaction_evidence import compacted_below, maybe_compacted_below
-from odradek.log.management._lost_markers import with_lost_markers
+from odradek.log.management._lost_markers import outlived_aborts, with_lost_markers
 from odradek.log.management._splice import Batch, Splice, holes_of, intact_batches
+from odradek.log.partition._compacted import compacted_below, maybe_compacted_below
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition._scrubbing import scrub_segment
 from odradek.log.partition._segment_check import SegmentCheck
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records.batch import LOG_OVERHEAD
+from odradek.log.records.batch import LOG_OVERHEAD, RecordBatch
 from odradek.timer.plurals import counted
 
 logger = logging.getLogger("broker.replication.repair")
@@ -58,6 +60,7 @@ class Attempt:
         self._log = log
         self._logs = partition.environment.log_manager
         self._copies = copies
+        self._cleaned = self._logs.first_dirty_offset(log)
         self.given_up: list[range] = []
 
     def repair(self) -> None:
@@ -66,7 +69,7 @@ class Attempt:
         if not damage_of(log):
             return
         self._flush()
-        if not (log.config.compact or compacted_below(self._logs, log, reads=False)):
+        if not (log.config.compact or compacted_below(log, self._cleaned, reads=False)):
             with suppress(CompactedError):
                 return self._repair_uncompacted()
         if whole := [each for each in self._copies.all if each.is_in_sync and not each.damage]:
@@ -99,7 +102,7 @@ class Attempt:
         """The damaged segments and the compacted ones. While the cleaner runs, that may be any that is committed."""
         log = self._log
         last = max((each.segment for each in damage_of(log)), default=-1)
-        needed = max(last + 1, maybe_compacted_below(self._logs, log, reads=True))
+        needed = max(last + 1, maybe_compacted_below(log, self._cleaned, reads=True))
         if needed > log.active_segment.base_offset:
             log.roll()
             self._flush()
@@ -130,7 +133,7 @@ class Attempt:
             if not is_best:
                 raise _LackingError(count)
 
-        splice = Splice(self._logs, log, log.local.segments.base_offsets()[0], end)
+        splice = Splice(self._logs, log, log.local.segments.base_offsets()[0], end, self._growth())
         batches = self._copies.fetch(
             range(log.local_log_start_offset, end), [copy, *self._copies.store], is_compacted=True
         )
@@ -146,24 +149,26 @@ class Attempt:
         if check is None or not check.damage:
             return
         self._checks[key] = check
-        splice, lost = Splice(self._logs, log, base_offset, check.expected.offsets.stop), list[range]()
+        splice, lost = Splice(self._logs, log, base_offset, check.expected.offsets.stop, self._growth()), list[range]()
         self._copies.used.clear()
         with SpooledTemporaryFile(_SPOOLED_BYTES, dir=log.directory) as spool:
             for hole in holes_of(check, log.local_log_start_offset):
                 for batch in self._copies.fetch(hole, copies, lost, is_compacted=is_compacted):
                     spool.write(batch.view)
-            fetched = spool.tell()
+            fetched, aborted = spool.tell(), dict[int, int]()
 
             def kept() -> Iterable[Batch]:
-                return heapq.merge(intact_batches(splice.old[0], check), _spooled(spool), key=attrgetter("last_offset"))
+                taken = (each for each in _spooled(spool) if not _is_among(each, aborted))
+                return heapq.merge(intact_batches(splice.old[0], check), taken, key=attrgetter("last_offset"))
 
             if is_compacted:
                 self._check_intact_before(base_offset)
+                aborted = outlived_aborts(log, splice.offsets.stop, kept())
             elif self._is_compacted:
                 raise CompactedError
             del self._checks[key]
             batches = with_lost_markers(log, check, lost, kept, is_compacted=is_compacted) if lost else kept()
-            splice.run(batches, self._swapping(), is_mixed=is_compacted)
+            splice.run(batches, self._swapping(), is_mixed=is_compacted, has_lost=bool(lost) or self._copies.has_passed)
         sources = " and ".join(self._copies.used) or "no other copy"
         logger.warning(
             "%s: repaired segment %d with %d bytes from %s", log.topic_partition, base_offset, fetched, sources
@@ -172,10 +177,17 @@ class Attempt:
         for offsets in lost:
             logger.error("%s: gave up the offsets %d to %d", log.topic_partition, offsets.start, offsets.stop - 1)
 
+    def _growth(self) -> int:
+        """Files may have been removed to free a full disk, which a repair must not fill again."""
+        if not any(each.reason == FILE_IS_GONE for each in damage_of(self._log)):
+            return 0
+        sizes = [each.size for each in self._copies.replicas if not each.damage]
+        return max(0, min(sizes, default=0) - self._log.size)
+
     @cached_property
     def _is_compacted(self) -> bool:
         """Asked only once a copy is at hand, since it reads the segments that the scrub has not reached yet."""
-        return maybe_compacted_below(self._logs, self._log, reads=True) > 0
+        return maybe_compacted_below(self._log, self._cleaned, reads=True) > 0
 
     def _check_intact_before(self, base_offset: int) -> None:
         """The new transaction index comes from a replay of these segments, which must not pass over a batch."""
@@ -191,6 +203,10 @@ class Attempt:
         with partition.lock:
             yield
             partition._forget_positions()
+
+
+def _is_among(batch: Batch, transactions: dict[int, int]) -> bool:
+    return isinstance(batch, RecordBatch) and batch.base_offset >= transactions.get(batch.producer_id, MAX_INT64)
 
 
 def _spooled(spool: IO[bytes]) -> Iterator[Batch]:

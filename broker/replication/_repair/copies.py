@@ -16,6 +16,7 @@ from odradek.log.files._batch_scan import first_offset_of
 from odradek.log.management._splice import Batch
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._stored_checks import shows_compaction
+from odradek.network.protocol._replica_tags import Holding
 from odradek.network.protocol.errors import ErrorCode
 
 UNREADABLE = (*NO_ANSWER, CorruptRecordError)
@@ -49,6 +50,9 @@ class Copy:
     waits_for_replicas: bool = False
     """Whether its cleaner keeps tombstones and markers until every replica has compacted past them."""
     damage: Sequence[range] = ()
+    stored_from: int = -1
+    """Where its segment files begin, if it tells."""
+    size: int = 0
 
     def damage_at(self, offset: int) -> range | None:
         return next((each for each in self.damage if offset in each), None)
@@ -66,7 +70,7 @@ class Copies:
         self.unreached: dict[str, None] = {}
         for broker in others:
             try:
-                holding = peers.holding(partition, broker)
+                holding = peers.holding(partition, broker) or Holding(clean_offset=-1)
             except NO_ANSWER:
                 self.unreached[f"broker {broker}"] = None
             else:
@@ -75,15 +79,19 @@ class Copies:
                     partial(peers.batches, partition, broker),
                     broker in isr,
                     broker == partition.leader_id,
-                    holding is not None and holding.clean_offset >= 0,
-                    [range(each.start, each.end) for each in (() if holding is None else holding.damage)],
+                    holding.clean_offset >= 0,
+                    [range(each.start, each.end) for each in holding.damage],
+                    holding.stored_from,
+                    holding.size,
                 )
                 self.replicas.append(copy)
         self.store: list[Copy] = []
         if log.config.remote_storage_enable and (tier := partition.environment.remote_tier) is not None:
-            self.store.append(Copy("the remote store", partial(tier._batches, log)))
+            self.store.append(Copy("the remote store", partial(tier.batches, log)))
         self.all = [*self.replicas, *self.store]
         self.used: dict[str, None] = {}
+        self.has_passed = False
+        """Whether offsets of an uncompacted log were left out, because other replicas have given them up."""
         self.failures: dict[str, str] = {}
 
     def mixable(self) -> list[Copy]:
@@ -121,6 +129,7 @@ class Copies:
                     break
             else:
                 if gaps and (is_compacted or self._is_given_up(copies, gaps)):
+                    self.has_passed |= not is_compacted
                     position = min(offsets.stop, *(end for _, end in gaps))
                 elif compacted:
                     raise CompactedError

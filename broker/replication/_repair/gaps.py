@@ -1,10 +1,12 @@
-"""Compares the gaps between a log's segments with the other copies. The functions block, and raise as a repair does.
+"""Compares the gaps between and before a log's segments with the other copies. The functions block.
 
 | A gap, if the other copies have answered | Is |
 |---|---|
 | No copy has records there, or the log's own batches show compaction up to it | Left as it is |
 | The log has shrunk since its clean stop, or no compaction could have left the gaps | Damage |
 | Otherwise | Left as it is, with a warning |
+
+If every copy has answered that the files of the first segments are gone, the log starts after them.
 """
 
 from __future__ import annotations
@@ -13,16 +15,48 @@ import logging
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 
+from odradek.broker.replication._remote_tier import remote_tier_of
 from odradek.broker.replication._repair.copies import UNREADABLE, Copies, Copy
+from odradek.broker.replication.partition import Partition
 from odradek.log.files._batch_scan import first_offset_of
-from odradek.log.management._compaction_evidence import compacted_below, proves_loss
+from odradek.log.management._lacking_records import proves_loss
 from odradek.log.management._splice import Batch, record_loss
 from odradek.log.management.manager import LogManager
-from odradek.log.partition._damage import change_gaps
+from odradek.log.partition._compacted import compacted_below
+from odradek.log.partition._damage import change_gaps, damage_of, stored_from
 from odradek.log.partition._missing import GAPS, Cause, overlaps
 from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("broker.replication.repair")
+
+
+def lacks_front(partition: Partition, log: PartitionLog) -> bool:
+    """Whether first files are gone that no other rule deals with. Does not block."""
+    if log.local_log_start_offset > log.log_start_offset and not log.notes.has_local_front:
+        return False
+    is_inherited = log.log_start_offset == log.notes.inherited_start and len(partition.assignment) > 1
+    is_asked = (log.missing and damage_of(log)) or (partition.is_leader and not is_inherited)
+    return bool(is_asked and partition.assignment) and stored_from(log) > log.recorded_start
+
+
+def pass_lost_front(partition: Partition, log: PartitionLog, copies: Copies) -> None:
+    """For a log that `lacks_front`. Raises `ApiError` if the store does not answer."""
+    old = log.recorded_start
+    start = min(stored_from(log), log.high_watermark, *(each.stored_from for each in copies.replicas))
+    if copies.unreached:
+        return
+    tier = partition.environment.remote_tier
+    if start <= old or (log.config.remote_storage_enable and remote_tier_of(tier).has_records(log)):
+        log.notes.has_local_front &= log.high_watermark < stored_from(log)
+        return
+    with partition.lock:
+        log.maybe_increment_log_start_offset(start, "no copy has the earlier segments")
+        partition.end_rests()
+    if start > log.notes.inherited_start:
+        logger.warning(
+            "%s: the files of the offsets %d to %d are gone on every replica, so the log now starts at %d",
+            log.topic_partition, old, start - 1, start,
+        )  # fmt: skip
 
 
 def compare_gaps(logs: LogManager, log: PartitionLog, copies: Copies) -> None:
@@ -42,7 +76,7 @@ def compare_gaps(logs: LogManager, log: PartitionLog, copies: Copies) -> None:
 
 
 def _lost(logs: LogManager, log: PartitionLog, copies: Copies, held: dict[range, Copy]) -> Sequence[range]:
-    start = compacted_below(logs, log, reads=True)
+    start = compacted_below(log, logs.first_dirty_offset(log), reads=True)
     gaps = [gap for gap in held if gap.start >= start]
 
     def theirs() -> Iterator[Batch]:

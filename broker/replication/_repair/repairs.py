@@ -1,4 +1,4 @@
-"""Attends to the replicas of a broker that have damage, or gaps that have not been compared yet. Thread-safe."""
+"""Attends to the replicas of a broker that have missing ranges, or records set aside that may return. Thread-safe."""
 
 from __future__ import annotations
 
@@ -11,15 +11,17 @@ from functools import partial
 from odradek.broker.replication._peers import NO_ANSWER, Peers
 from odradek.broker.replication._repair.attempt import Attempt, Checks
 from odradek.broker.replication._repair.copies import Copies, NoCopyError, Waiver
-from odradek.broker.replication._repair.gaps import compare_gaps
+from odradek.broker.replication._repair.gaps import compare_gaps, lacks_front, pass_lost_front
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import LogError
+from odradek.log.management._set_aside import drop_returned
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition._missing import GAPS
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import GivenUp, GiveUp, Offsets
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.news import News
 from odradek.timer.worker import Worker, Workers
@@ -28,7 +30,7 @@ logger = logging.getLogger("broker.replication.repair")
 
 FIRST_RETRY_MS, MAX_RETRY_MS = 250, 10_000
 _SHUTDOWN_MS = 30_000
-_FAILURES = (NoCopyError, LogError, OSError)
+_FAILURES = (NoCopyError, LogError, OSError, ApiError)
 
 
 class _Rounds:
@@ -156,9 +158,14 @@ class Repairs:
             self._checks.pop(tp, None)
             return True
         try:
-            copies = Copies(self._peers, partition, log)
-            compare_gaps(partition.environment.log_manager, log, copies)
-            Attempt(partition, log, copies, self._checks.setdefault(tp, {})).repair()
+            if _has_faults(partition, log):
+                copies = Copies(self._peers, partition, log)
+                if lacks_front(partition, log):
+                    pass_lost_front(partition, log, copies)
+                compare_gaps(partition.environment.log_manager, log, copies)
+                Attempt(partition, log, copies, self._checks.setdefault(tp, {})).repair()
+            elif partition._completeness.is_listed and not partition._completeness.doubt:
+                drop_returned(log)
         except _FAILURES as error:
             if self._failures.is_new(tp, type(error)):
                 logger.warning("%s: cannot be repaired yet; retrying: %s", tp, error)
@@ -186,4 +193,8 @@ class Repairs:
 
 def _needs_repair(partition: Partition) -> bool:
     log = partition.log
-    return log is not None and bool(log.missing and (log.missing.of(*GAPS) or damage_of(log)))
+    return log is not None and (log.notes.awaits_return or _has_faults(partition, log))
+
+
+def _has_faults(partition: Partition, log: PartitionLog) -> bool:
+    return bool(log.missing and (log.missing.of(*GAPS) or damage_of(log))) or lacks_front(partition, log)

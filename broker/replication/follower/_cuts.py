@@ -1,11 +1,10 @@
-"""What a follower does when its log starts elsewhere than its leader's, or was compacted differently.
+"""What a follower does when its log starts elsewhere than its leader's.
 
 | the leader                                                        | the follower                                  |
 |-------------------------------------------------------------------|-----------------------------------------------|
 | starts after the follower's end, by retention or DeleteRecords    | starts over                                   |
 | starts after the follower's end without a record of why           | sets its log aside, and starts over           |
-| has records before the follower's unrecorded start                | shows them again, or fetches the log again    |
-| may have removed a tombstone or marker that the follower lacks    | sets its log aside, and starts over           |
+| has records before the follower's unrecorded start                | shows them again, or has them repaired        |
 """
 
 from __future__ import annotations
@@ -17,10 +16,8 @@ from dataclasses import dataclass
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.partition import Partition
+from odradek.log.management._splice import record_lost_front
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records._stored_checks import is_complete
-from odradek.log.records.batch import Buffer
-from odradek.network.protocol._replica_tags import Doubt
 
 logger = logging.getLogger("broker.replication.follower.fetcher")
 
@@ -59,6 +56,10 @@ class FollowerCuts:
         if missing is None:
             return True
         end = self.truncation.common_end(partition, log, log.log_end_offset)
+        if log.log_start_offset < end and not log.config.remote_storage_enable:
+            record_lost_front(log, missing)
+            return True
+        # The log has nothing in common with the leader's, or gets its older records from the store.
         if max(end, log.log_start_offset) < log.high_watermark and self.truncation.disputes(partition, log, end, -1):
             return False
         if own.is_listed and not own.guidance.is_guarded:
@@ -74,39 +75,9 @@ class FollowerCuts:
         partition.truncate_fully_and_start_at(missing.start, salvages=True)
         return True
 
-    def may_miss_deletions(self, partition: Partition, log: PartitionLog, records: Buffer) -> bool:
-        """Whether fetched records of a compacted log may lack a tombstone or marker for records that it has.
-
-        Compaction waits for the replicas, but not for a tombstone that one has lost again, and not in Apache Kafka.
-        The leader has then removed something here, and the last record of this log is older than tombstones get.
-        """
-        own = partition._completeness
-        if log.log_end_offset <= log.log_start_offset:
-            own.copied_from = partition.leader_id
-        if own.copied_from == partition.leader_id or (own.doubt is Doubt.NONE and own.guidance.is_guarded):
-            return False
-        if is_complete(records, log.log_end_offset):
-            return False
-        last = next((each for each in reversed(log.local.segments) if each.size), log.active_segment)
-        written_ms = log.reading(lambda: min(last.largest_timestamp, last.modified_ms))
-        return log.env.clock.wall_ms() - written_ms >= log.config.delete_retention_ms
-
-    def copy_again(self, partition: Partition, log: PartitionLog) -> bool:
-        """For a log that `may_miss_deletions`. False if it has to leave the ISR first."""
-        self.truncation.lose(partition)
-        if partition._completeness.is_listed:
-            return False
-        logger.warning(
-            "%s: the leader may have removed tombstones or transaction markers after offset %d; setting the log "
-            "aside, in .salvaged files in %s, and fetching it again",
-            partition.topic_partition, log.log_end_offset - 1, log.directory,
-        )  # fmt: skip
-        partition.truncate_fully_and_start_at(log.log_start_offset, salvages=True)
-        return True
-
     def _missing_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> range | None:
         with partition.lock:
-            if leader_start == log.log_start_offset == partition._completeness.inherited_start:
+            if leader_start == log.log_start_offset == log.notes.inherited_start:
                 log.maybe_increment_log_start_offset(leader_start, "another replica starts there too")
             is_raised_by_start = log.high_watermark == log.log_start_offset
             log.lower_unrecorded_start(leader_start)
@@ -116,7 +87,7 @@ class FollowerCuts:
         if max(leader_start, log.recorded_start) >= start:
             return None
         if not self._is_expired(partition, log, leader_start):
-            return range(leader_start, start)
+            return range(max(leader_start, log.recorded_start), start)
         if log.env.is_config_current(partition.topic_partition, log.topic_id, log.config):
             log.maybe_increment_log_start_offset(start, "the records before it have expired")
         return None

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from odradek.broker.config.versions import MetadataVersion
 from odradek.broker.replication._availability import must_stay_out
 from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
+from odradek.broker.replication.follower._deletions import Deletions
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
@@ -34,6 +35,7 @@ from odradek.log._disk import awaited
 from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Holding
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -82,6 +84,7 @@ class FollowerSide:
     rebuilds: Rebuilds | None = None
     report: Callable[[Partition], None] = lambda partition: None
     on_set_aside: Callable[[int], None] = lambda offsets: None
+    ask: Callable[[Partition, int], Holding | None] = lambda partition, broker: None
 
 
 class ReplicaFetcher:
@@ -110,6 +113,7 @@ class ReplicaFetcher:
         self._rebuilds = side.rebuilds
         self._truncation = Truncation(leader, side.report, side.on_set_aside)
         self._cuts = FollowerCuts(leader, self._truncation, side.on_set_aside)
+        self._deletions = Deletions(side.ask, self._truncation)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._failed = failed
         self._clock = clock
@@ -433,11 +437,7 @@ class ReplicaFetcher:
                 raise LogError(
                     f"{tp}: offset {state.fetch_offset} was fetched, but the log ends at {log.log_end_offset}"
                 )
-            if log.local.config.compact and self._cuts.may_miss_deletions(partition, log, records):  # type: ignore[arg-type]
-                if self._cuts.copy_again(partition, log):
-                    self._restart_at(tp, state, partition.log or log, log.log_start_offset, lag=1)
-                else:
-                    self._delay(tp)
+            if answer.high_watermark > next_offset and not self._may_catch_up(partition, log, answer, state):
                 return
             info = partition.append_as_follower(records, source_start=answer.log_start_offset)
             if info is not None and info.valid_bytes > 0:
@@ -458,6 +458,22 @@ class ReplicaFetcher:
         self._states.put_last(
             tp, PartitionFetchState(state.topic_id, next_offset, lag, state.current_leader_epoch, 0, state.state, epoch)
         )
+
+    def _may_catch_up(
+        self, partition: Partition, log: PartitionLog, answer: PartitionData, state: PartitionFetchState
+    ) -> bool:
+        tp = partition.topic_partition
+        try:
+            if not self._deletions.are_missed(partition, log, answer.records, answer.high_watermark):  # type: ignore[arg-type]
+                return True
+        except (OSError, ApiError, ProtocolError) as error:
+            self._log_failure("asking for removed tombstones", error)
+        else:
+            if self._deletions.copy_again(partition, log):
+                self._restart_at(tp, state, partition.log or log, log.log_start_offset, lag=1)
+                return False
+        self._delay(tp)
+        return False
 
     def _on_out_of_range(self, tp: TopicPartition, state: PartitionFetchState, recorded_start: int) -> None:
         """The leader does not have our offset: unclean leader, or its log start has moved past us."""

@@ -119,8 +119,10 @@ def _check_front(partition: Partition) -> None:
         return
     with partition.lock:
         own, followers = partition._completeness, partition.remote_replicas
-        if any(each.log_start_offset == own.inherited_start == log.log_start_offset for each in followers.values()):
-            log.maybe_increment_log_start_offset(own.inherited_start, "another replica starts there too")
+        if any(
+            each.log_start_offset == log.notes.inherited_start == log.log_start_offset for each in followers.values()
+        ):
+            log.maybe_increment_log_start_offset(log.notes.inherited_start, "another replica starts there too")
         members = (each for broker, each in followers.items() if broker in partition.isr_state.isr)
         start = min((each.log_start_offset for each in members if each.log_start_offset >= 0), default=None)
         if start is None or partition.leader_log() is not log:

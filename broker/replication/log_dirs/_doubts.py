@@ -12,9 +12,9 @@ from odradek.broker.replication._completeness import Completeness
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import StorageError
-from odradek.log.management._compaction_evidence import compacted_below
 from odradek.log.management._last_run import StoppedLog, read_clean_stop, read_losses, write_clean_stop, write_losses
 from odradek.log.management.manager import LogManager
+from odradek.log.partition._compacted import compacted_below
 from odradek.log.partition._damage import change_gaps
 from odradek.log.partition._inspection import gaps_between
 from odradek.log.partition._missing import Cause, Missing, overlaps
@@ -59,7 +59,7 @@ class Doubts:
             if any(tp in lost for lost in self._stored_losses.values()):
                 own.doubt = Doubt.LOST
             if last_broker_epoch is None and not log.config.remote_storage_enable:  # its manifest has the start
-                own.inherited_start = log.log_start_offset
+                log.notes.inherited_start = log.log_start_offset
             if own.doubt and _is_replicated(snapshot, tp):
                 self._note_gaps(log, has_shrunk=was is not None and log.size < was.size)
         for path in logs.live_log_dirs:
@@ -70,7 +70,7 @@ class Doubts:
         """Those for which no compaction is recorded; all of them if bytes have gone since a clean stop."""
         with suppress(StorageError):  # reported: its directory goes offline
             if gaps := log.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset)):
-                start = 0 if has_shrunk else compacted_below(self._logs, log, reads=False)
+                start = 0 if has_shrunk else compacted_below(log, self._logs.first_dirty_offset(log), reads=False)
                 cause, damage = Cause.SHRUNK if has_shrunk else Cause.UNEXPLAINED, log.missing.of(Cause.DAMAGE)
                 found = [Missing(cause, gap) for gap in gaps if gap.start >= start and not overlaps(gap, damage)]
                 change_gaps(log, lambda known: (*known, *found))

@@ -15,6 +15,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.log.errors import CorruptRecordError, OffsetMovedError, OffsetOutOfRangeError
 from odradek.log.management.manager import LogManager
+from odradek.log.partition._compacted import copy_removals
 from odradek.log.partition._damage import suspect
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.fetch_data import FetchIsolation
@@ -120,6 +121,8 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
             # An epoch in which nothing was written yet is known by no batch.
             if future.latest_epoch is None or entry.epoch > future.latest_epoch:
                 future.maybe_assign_epoch_start_offset(entry.epoch, entry.start_offset)
+        copy_removals(current, future)
+        future.notes = current.notes
         try:
             log_manager.moves.replace_current(partition.topic_partition)
         finally:

@@ -14,11 +14,19 @@ class DescribableLogDirTopic(Struct):
     partitions: list[int] = array(int32)
 
 
+class SetAsideFile(Struct):
+    topic: str = string()
+    partition: int = int32()
+    path: str = string()
+    size: int = int64()
+
+
 class DescribeLogDirsRequest(Request, key=35, versions=(0, 5), flexible=2):
     topics: list[DescribableLogDirTopic] | None = array(DescribableLogDirTopic, nullable="0+")
     include_tiers: bool = boolean("2+", ignorable=True, tag=10000)
     include_damage: bool = boolean("2+", ignorable=True, tag=10020)
     start_scrub: bool = boolean("2+", ignorable=True, tag=10021)
+    remove_set_aside: list[SetAsideFile] = array(SetAsideFile, "2+", ignorable=True, tag=10040)
 
 
 class DescribeLogDirsPartition(Struct):
@@ -72,3 +80,4 @@ class DescribeLogDirsResponse(Response, key=35, versions=(0, 5), flexible=2):
     scrub_unchecked: list[UncheckedSegment] = array(UncheckedSegment, "2+", ignorable=True, tag=10030)
     scrub_started_ms: int = int64("2+", default=-1, ignorable=True, tag=10031)
     scrub_has_completed: bool = boolean("2+", ignorable=True, tag=10032)
+    set_aside: list[SetAsideFile] = array(SetAsideFile, "2+", ignorable=True, tag=10040)

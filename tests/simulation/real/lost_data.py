@@ -469,6 +469,15 @@ def an_uncommitted_tail_does_not_make_up_for_a_lost_first_segment(site):
 
 
 @script
+def a_follower_is_truncated_inside_a_segment_whose_file_is_gone(site):
+    _all_killed_with_a_long_tail(site, 6)
+    with site.disk() as (_, log):
+        del log.names[f"{0:020d}.log"]
+    site.start(2, 3, 1)
+    site.check_whole(1, 2, 3)
+
+
+@script
 def an_uncommitted_tail_does_not_make_up_for_a_false_start(site):
     _all_killed_with_a_long_tail(site, 40)
     with site.disk() as (log_dir, _):

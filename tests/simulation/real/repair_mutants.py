@@ -11,7 +11,8 @@ from odradek.broker.replication._repair import attempt, gaps
 from odradek.broker.replication._repair.attempt import Attempt
 from odradek.broker.replication._repair.copies import Copies, Waiver
 from odradek.broker.replication._repair.repairs import Repairs
-from odradek.broker.replication.follower._cuts import FollowerCuts
+from odradek.broker.replication.follower import _deletions
+from odradek.broker.replication.follower._deletions import Deletions
 from odradek.broker.replication.log_dirs import _doubts
 from odradek.broker.transactions.state_manager import TransactionStateManager
 from odradek.log.config import MAX_INT64
@@ -49,7 +50,7 @@ def having_a_tombstone_is_enough(patch):
 
 @mutation(Invariant.ISOLATION, repairs.an_older_disk_revives_no_key)
 def an_older_disk_goes_on_where_it_ends(patch):
-    patch.setattr(FollowerCuts, "may_miss_deletions", lambda *_: False)
+    patch.setattr(Deletions, "are_missed", lambda *_: False)
 
 
 @mutation(Invariant.GOOD_REPLICAS_LEAD, repairs.a_damaged_leader_resigns_and_fetches_one_batch)
@@ -57,7 +58,7 @@ def a_damaged_leader_stays(patch):
     patch.setattr(Repairs, "_has_better_replica", lambda *_: False)
 
 
-@mutation(Invariant.KEPT_COPIES, repairs.a_damaged_leader_resigns_and_fetches_one_batch)
+@mutation(Invariant.KEPT_COPIES, repairs.any_batch_can_be_given_up)
 def damaged_bytes_are_deleted(patch):
     patch.setattr(Splice, "_set_aside", lambda self: None)
 
@@ -103,7 +104,17 @@ def every_gap_is_lawful(patch):
 @mutation(Invariant.ISOLATION, repairs.a_log_that_was_compacted_once_is_not_mixed_with_another)
 def only_the_policy_tells_of_compaction(patch):
     for name in ("compacted_below", "maybe_compacted_below"):
-        patch.setattr(attempt, name, lambda logs, log, reads: 0)
+        patch.setattr(attempt, name, lambda log, cleaned, reads: 0)
+
+
+@mutation(Invariant.ISOLATION, repairs.a_mix_of_compactions_revives_no_aborted_record)
+def a_mix_takes_aborted_records_back(patch):
+    patch.setattr(attempt, "outlived_aborts", lambda log, start, batches: {})
+
+
+@mutation(Invariant.ISOLATION, repairs.a_copy_knows_which_tombstones_its_source_has_removed)
+def a_copy_inherits_no_record_of_removals(patch):
+    patch.setattr(_deletions, "change_removals", lambda *_: None)
 
 
 @mutation(Invariant.DURABILITY, repairs.any_batch_can_be_given_up)

@@ -7,8 +7,15 @@ from contextlib import contextmanager
 from types import SimpleNamespace
 
 from odradek.broker.replication._peers import Peers
+from odradek.broker.replication._repair.attempt import Attempt
+from odradek.broker.replication.follower import _deletions
+from odradek.broker.replication.follower._deletions import Deletions
+from odradek.broker.replication.partition import Partition
 from odradek.controller.config import ControllerConfig
 from odradek.log._directory import State
+from odradek.log.errors import CorruptRecordError
+from odradek.log.management import _set_aside
+from odradek.log.partition._compacted import removals_of
 from odradek.log.partition._damage import Damage, damage_of, report_damage
 from odradek.log.records.batch import LOG_OVERHEAD
 from odradek.log.records.record import iter_records
@@ -19,7 +26,11 @@ from odradek.network.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
-from odradek.network.protocol.messages.delete_records import DeleteRecordsRequest
+from odradek.network.protocol.messages.delete_records import (
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+)
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
@@ -120,6 +131,89 @@ def an_older_disk_revives_no_key(site):
     site.cluster.disk.put(site.cluster.brokers[3].directory, earlier)
     site.start(3)
     site.check_all()
+    site.wait(lambda: not site.files(3, TABLE, "*.salvaged"), Invariant.REPAIR)
+
+
+def _count_second_copies(site):
+    copies, copy_again = [], Deletions.copy_again
+    site.patch(Deletions, "copy_again", lambda *arguments: copies.append(1) or copy_again(*arguments))
+    return copies
+
+
+@script
+def a_killed_follower_of_a_compacted_log_fetches_only_what_it_lacks(site):
+    _begin_with_keys_that_will_go(site)
+    _remove_the_keys(site)
+    site.compact()
+    assert b"deleted" not in _stored_keys(site, 1)
+    copies = _count_second_copies(site)
+    site.commit("group")
+    site.kill(3)
+    site.write(4)
+    site.compact()
+    site.start(3)
+    site.check_all()
+    if copies:
+        raise InvariantBroken(Invariant.NO_SECOND_COPY, "no tombstone was missed")
+
+
+@script
+def a_copy_goes_on_under_another_leader_and_after_a_restart(site):
+    site.cluster.config = site.cluster.config | {"replica.fetch.max.bytes": "1"}
+    _begin_with_keys_that_will_go(site)
+    site.write(4)
+    _remove_the_keys(site)
+    site.compact()
+    copies, append = _count_second_copies(site), Partition.append_as_follower
+    site.stop(3)
+    site.wipe(3)
+
+    def append_one_batch(partition, records, **named):
+        is_held = partition.environment.broker_id == 3 and partition.topic_partition == TABLE
+        if is_held and partition.log.log_end_offset:
+            raise CorruptRecordError("not yet")
+        return append(partition, records, **named)
+
+    site.patch(Partition, "append_as_follower", append_one_batch)
+    site.start(3)
+    site.wait(lambda: site.log(3, TABLE) and site.log(3, TABLE).log_end_offset)
+    assert site.log(3, TABLE).log_end_offset < removals_of(site.log(2, TABLE), 0).removed_below
+    site.stop(1)
+    site.cluster.runtime.run_for(1_000)
+    site.stop(3)
+    site.patch(Partition, "append_as_follower", append)
+    site.start(3, 1)
+    site.check_all()
+    if copies:
+        raise InvariantBroken(Invariant.NO_SECOND_COPY, "the copy has begun again")
+
+
+@script
+def a_copy_knows_which_tombstones_its_source_has_removed(site):
+    _begin_with_keys_that_will_go(site)
+    site.cluster.runtime.run_for(600)
+    site.stop(3)
+    earlier = site.cluster.disk.copy(site.cluster.brokers[3].directory)
+    site.start(3)
+    site.wait_in_sync()
+    _remove_the_keys(site)
+    site.compact()
+    site.stop(2)
+    site.wipe(2)
+    site.start(2)
+    site.wait_in_sync()
+    site.patch(_deletions, "_is_stale", lambda *_: False)
+    site.stop(1, 3)
+    site.cluster.disk.put(site.cluster.brokers[3].directory, earlier)
+    site.start(3)
+    site.wait(lambda: 3 in site.cluster.state_of(TABLE).isr)
+    site.check_reads(3)
+
+
+@script
+def an_older_disk_revives_no_key_under_a_leader_that_keeps_no_record(site):
+    site.patch(Peers, "holding", lambda *_: None)
+    an_older_disk_revives_no_key(site)
 
 
 def _reassign(site, tp, replicas):
@@ -201,8 +295,7 @@ def a_damaged_leader_resigns_and_fetches_one_batch(site):
     site.check_all()
     if site.cluster.state_of(EVENTS).leader == 1:
         raise InvariantBroken(Invariant.GOOD_REPLICAS_LEAD, "the damaged replica has not resigned")
-    if [each.read_bytes() for each in site.files(1, EVENTS, "*.salvaged")] != [bad]:
-        raise InvariantBroken(Invariant.KEPT_COPIES, "the damaged bytes are gone")
+    assert not site.files(1, EVENTS, "*.salvaged")
     assert [len(each) for each in fetched] == [len(bad)]
     assert site.cluster.state_of(TABLE).leader_epoch == 0
 
@@ -397,6 +490,23 @@ def an_uncompacted_log_takes_no_compacted_range(site):
 
 
 @script
+def a_mix_of_compactions_revives_no_aborted_record(site):
+    """All are damaged. Broker 1 has removed the aborted records, and with them the entry of its transaction index."""
+    _end_compaction_while_replicas_differ(site, 2, 3)
+    repair = Attempt.repair
+    site.patch(Attempt, "repair", lambda attempt: None)
+    first = site.files(1, TABLE, "*.log")[0]
+    site.overwrite(first, first.read_bytes()[:-1])
+    for number, offset in ((2, 7), (3, 9)):
+        site.flip(number, TABLE, offset)
+    _scrub(site, TABLE, *BROKERS)
+    site.wait(lambda: all(damage_of(site.log(number, TABLE)) for number in BROKERS))
+    site.patch(Attempt, "repair", lambda attempt: attempt._log is site.log(1, TABLE) and repair(attempt))
+    site.wait(lambda: not damage_of(site.log(1, TABLE)), Invariant.REPAIR)
+    site.check_reads(1)
+
+
+@script
 def gaps_that_compaction_could_have_left_are_not_repaired(site):
     """Nothing shows whether the earlier release has compacted the log, or has lost its second segment."""
     site.begin()
@@ -433,7 +543,6 @@ def _lose_a_compacted_segment_silently(site, *numbers):
     content = site.files(1, TABLE, "*.log")[0].read_bytes()
     site.flip(1, TABLE, second.base_offset)
     _scrub(site, TABLE, 1)
-    site.wait(lambda: site.files(1, TABLE, "*.salvaged"))
     site.wait_repaired([1])
     return content
 
@@ -442,7 +551,7 @@ def _lose_a_compacted_segment_silently(site, *numbers):
 def a_compacted_log_is_not_fetched_from_a_replica_that_lacks_its_keys(site):
     _lose_a_compacted_segment_silently(site, 2)
     site.check_reads(1)
-    assert len(site.files(1, TABLE, "*.salvaged")) == 1
+    assert not site.files(1, TABLE, "*.salvaged")
 
 
 @script
@@ -458,9 +567,9 @@ def records_that_another_replica_has_compacted_away_are_not_salvaged(site):
     _pause_cleaning(site, 1)
     site.write(8)
     _remove_the_keys(site)
-    bad = site.flip(1, TABLE, site.log(1, TABLE).segments[-2].base_offset)
+    site.flip(1, TABLE, site.log(1, TABLE).segments[-2].base_offset)
     site.check_all()
-    assert [each.read_bytes() for each in site.files(1, TABLE, "*.salvaged")] == [bad]
+    assert not site.files(1, TABLE, "*.salvaged")
 
 
 @script
@@ -577,12 +686,16 @@ def a_gap_that_all_replicas_have_is_no_damage(site):
     site.wait(lambda: not any(site.log(number).missing for number in BROKERS))
 
 
-@script
-def the_remote_store_repairs_what_no_replica_has(site):
+def _begin_tiered(site, steps=8, **config):
     objects = {}
     site.cluster.config = site.cluster.config | {k: v for k, v in TIERED.items() if "remote" in k or "features" in k}
     site.cluster.new_store = lambda: MemoryStore(objects)
-    _begin(site, remote_storage_enable="true")
+    _begin(site, steps, remote_storage_enable="true", **config)
+
+
+@script
+def the_remote_store_repairs_what_no_replica_has(site):
+    _begin_tiered(site)
     for number in BROKERS:
         site.flip(number, EVENTS, 3)
     site.check_all()
@@ -631,6 +744,117 @@ def a_segment_that_waits_for_its_repair_is_truncated(site):
         site.cluster.heal()
         site.wait(lambda: site.log(1).local.truncations)
     site.check_all()
+
+
+def _remove_first_segments(site, tp, counts, *patterns):
+    """By broker, how many. Returns where each log's files then begin."""
+    site.stop(*counts)
+    for number, count in counts.items():
+        for path in site.files(number, tp, "*.log")[:count]:
+            _forget(site, number, tp, *(path.stem + each for each in patterns))
+    return {number: int(site.files(number, tp, "*.log")[0].stem) for number in counts}
+
+
+@script
+def first_segments_that_were_removed_by_hand_are_all_that_is_fetched(site):
+    _begin(site, 12)
+    site.compact()
+    kept = [each.stat().st_ino for each in site.files(3, EVENTS, "*.log")[2:]]
+    for tp in (EVENTS, TABLE):
+        _remove_first_segments(site, tp, {3: 2}, ".*")
+        site.start(3)
+        site.wait(lambda tp=tp: site.log(3, tp).log_start_offset == 0, Invariant.DURABILITY)
+        site.check_all()
+        assert not site.files(3, tp, "*.salvaged")
+    assert [each.stat().st_ino for each in site.files(3, EVENTS, "*.log")[-len(kept) :]] == kept
+
+
+@script
+def a_removed_first_segment_is_fetched_from_a_start_inside_a_batch(site):
+    site.begin()
+    site.send(0, EVENTS, *((None, site.value()) for _ in range(3)))
+    site.write(8)
+    wanted = DeleteRecordsTopic(name=EVENTS.topic, partitions=[DeleteRecordsPartition(offset=1)])
+    site.ask(1, DeleteRecordsRequest(topics=[wanted], timeout_ms=3_000), 2)
+    _remove_first_segments(site, EVENTS, {3: 1}, ".*")
+    site.start(3)
+    site.wait(lambda: site.content(3) == site.content(1), Invariant.REPAIR)
+    assert site.log(3).log_start_offset == 1
+
+
+def _starts_later_once_all_have_answered(site, pattern):
+    _begin(site, 12)
+    start = min(_remove_first_segments(site, EVENTS, {3: 1, 2: 2, 1: 2}, pattern).values())
+    site.start(1, 2)
+    site.cluster.runtime.run_for(3_000)
+    if site.log(1).recorded_start or site.log(2).recorded_start:
+        raise InvariantBroken(Invariant.JUSTIFIED_START, "broker 3 may have the records")
+    site.start(3)
+    logs = [site.log(number) for number in BROKERS]
+    site.wait(lambda: all(each.recorded_start == each.log_start_offset == start for each in logs), Invariant.REPAIR)
+    site.wait_repaired(BROKERS)
+    for number in BROKERS:
+        assert [each.base_offset for each in _batches(site, number)][:1] == [start]
+        assert not site.files(number, EVENTS, "*.salvaged")
+
+
+@script
+def a_log_starts_after_first_files_that_are_gone_everywhere(site):
+    _starts_later_once_all_have_answered(site, ".log")
+
+
+@script
+def a_log_starts_after_first_files_that_are_gone_everywhere_with_their_seals(site):
+    _starts_later_once_all_have_answered(site, ".*")
+
+
+@script
+def a_tiered_log_keeps_its_start_if_the_store_has_the_files_that_are_gone(site):
+    _begin_tiered(site)
+    for number in BROKERS:
+        path = site.files(number, EVENTS, "*.log")[0]
+        site.overwrite(path, b"")
+    _scrub(site, EVENTS, *BROKERS)
+    site.check_all()
+
+
+@script
+def a_tiered_log_starts_after_first_files_that_were_never_uploaded(site):
+    _begin_tiered(site, 4, remote_log_copy_disable="true", local_retention_ms="-2")
+    start = _remove_first_segments(site, EVENTS, dict.fromkeys(BROKERS, 1), ".log")[1]
+    site.start(*BROKERS)
+    site.wait(lambda: all(site.log(each).recorded_start == start for each in BROKERS), Invariant.REPAIR)
+
+
+@script
+def a_repair_does_not_fill_the_disk_that_removed_files_have_freed(site):
+    _begin(site)
+    size = site.files(3, EVENTS, "*.log")[0].stat().st_size
+    free = SimpleNamespace(f_bavail=size + 100, f_frsize=1)
+    site.patch(os, "statvfs", lambda path: free)
+    _remove_first_segments(site, EVENTS, {3: 1}, ".*")
+    site.start(3)
+    site.cluster.runtime.run_for(2_000)
+    assert damage_of(site.log(3))
+    free.f_bavail = 10_000
+    site.check_all([3])
+
+
+@script
+def the_cut_end_of_a_log_is_kept_only_until_it_is_back(site):
+    _begin(site, 2, segment_bytes="100000", segment_ms=str(2**60))
+    removed, unlink = [], _set_aside.unlink_if_exists
+    site.patch(_set_aside, "unlink_if_exists", lambda path: removed.append(path) or unlink(path))
+    site.stop(3)
+    site.overwrite(site.files(3, EVENTS, "*.log")[0], site.content(3)[:-1])
+    site.start(3)
+    site.wait(lambda: len(removed) == 1, Invariant.REPAIR)
+    site.kill(3)
+    site.flip(3, EVENTS, 0)
+    site.start(3)
+    site.wait(lambda: len(removed) == 2, Invariant.REPAIR)
+    assert site.content(3) == site.content(1)
+    assert not site.files(3, EVENTS, "*.salvaged")
 
 
 def crash_in_a_repair(site, tp, calls):
@@ -750,6 +974,8 @@ def any_batch_can_be_given_up(site):
         assert _give_up(site) == (ErrorCode.NONE, [range(offset, offset + 1)])
         site.records[EVENTS].pop(offset, None)
         site.check_all()
+    if any(len(site.files(number, EVENTS, "*.salvaged")) < 2 for number in BROKERS):  # markers are written anew
+        raise InvariantBroken(Invariant.KEPT_COPIES, "the damaged bytes are gone")
     site.write(2)
     site.check_all()
 

@@ -1,0 +1,112 @@
+"""The `.salvaged` files of a log: listing and removing them, and which of them the log has made needless.
+
+| A file | Goes once the replica is in sync and has no missing range, if |
+|---|---|
+| Of a compacted log that was fetched again (`.superseded.salvaged`) | No later leader epoch has taken its offsets |
+| Any other | The log has each of its batches again |
+
+The functions raise `OSError`.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Collection, Iterator
+from contextlib import closing, contextmanager, suppress
+from functools import partial
+
+from odradek.log._disk import watched
+from odradek.log.config import MAX_INT64
+from odradek.log.files._batch_scan import BatchScan, Broken, Intact, intact_in
+from odradek.log.files._read_errors import read_at
+from odradek.log.files.file_records import FileRecords
+from odradek.log.files.handles import file_names, unlink_if_exists
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.batch import ATTRIBUTES_OFFSET
+
+logger = logging.getLogger("log.files.salvage")
+
+SALVAGED_SUFFIX = ".salvaged"
+_SUPERSEDED = ".superseded" + SALVAGED_SUFFIX
+
+
+def _names(directory: str) -> list[str]:
+    return sorted(name for name in file_names(directory) if name.endswith(SALVAGED_SUFFIX))
+
+
+def set_aside_sizes(log: PartitionLog) -> dict[str, int]:
+    """By name. A log that never had any is not listed."""
+    sizes = {}
+    with suppress(FileNotFoundError):  # the directory has just been renamed
+        for name in _names(log.directory) if log.notes.has_set_aside else ():
+            with suppress(FileNotFoundError):
+                sizes[name] = watched(os.stat, os.path.join(log.directory, name)).st_size
+    return sizes
+
+
+def remove_set_aside(log: PartitionLog, names: Collection[str], reason: str) -> None:
+    """Names that are not those of its `.salvaged` files are ignored."""
+    with log.files_lock:
+        for name in set_aside_sizes(log).keys() & names:
+            unlink_if_exists(os.path.join(log.directory, name))
+            logger.info("%s: removed %s: %s", log.topic_partition, name, reason)
+
+
+@contextmanager
+def superseding(log: PartitionLog) -> Iterator[None]:
+    """What is set aside inside is to be replaced by another compaction of the same records."""
+    earlier = set(_names(log.directory))
+    yield
+    with log.io("setting the log aside"), log.files_lock:
+        for name in sorted(set(_names(log.directory)) - earlier):
+            target = name.removesuffix(SALVAGED_SUFFIX) + _SUPERSEDED
+            if target not in earlier:
+                watched(os.rename, os.path.join(log.directory, name), os.path.join(log.directory, target))
+
+
+def drop_returned(log: PartitionLog) -> None:
+    """For a replica that has caught up."""
+    cuts, log.notes.awaits_return = log.local.truncations, False
+    try:
+        returned = [name for name in set_aside_sizes(log) if _has_returned(log, name)]
+    except BaseException:
+        log.notes.awaits_return = True
+        raise
+    with log.files_lock:
+        if log.local.truncations == cuts:
+            remove_set_aside(log, returned, "the log has its records again")
+        else:
+            log.notes.awaits_return = True
+
+
+def _has_returned(log: PartitionLog, name: str) -> bool:
+    """The same batch at the same offset has the same history, so damaged bytes before it have returned too."""
+    with closing(FileRecords(os.path.join(log.directory, name))) as records:
+        file, own, last = records.open(), None, None
+        for last in BatchScan(partial(read_at, file.fd), records.size, range(MAX_INT64)):
+            if isinstance(last, Broken):
+                continue
+            batch = last.batch
+            if name.endswith(_SUPERSEDED):
+                epoch = log.leader_epoch_cache.epoch_at(batch.last_offset)
+                if batch.last_offset >= log.log_end_offset or (epoch or -1) > batch.partition_leader_epoch:
+                    return False
+            else:
+                own = own or _batches_from(log, batch.last_offset)
+                same = next((each.batch for each in own if each.batch.last_offset >= batch.last_offset), None)
+                if same is None or same.view != batch.view:
+                    return False
+        if isinstance(last, Broken):  # its header has the offset, the leader epoch and the checksum
+            header = read_at(file.fd, ATTRIBUTES_OFFSET, last.positions.start)
+            found = next(_batches_from(log, int.from_bytes(header[:8])), None)
+            is_one_batch = found is not None and found.batch.size_in_bytes >= len(last.positions)
+            return found is not None and is_one_batch and found.batch.view[:ATTRIBUTES_OFFSET] == header
+        return True
+
+
+def _batches_from(log: PartitionLog, offset: int) -> Iterator[Intact]:
+    for segment in log.local.segments.from_floor(offset):
+        yield from (
+            each for each in intact_in(segment.records, segment.base_offset) if each.batch.last_offset >= offset
+        )

@@ -1,0 +1,34 @@
+"""What a broker has noted about a log in this run. Lock-free: each is replaced as a whole."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(slots=True)
+class CatchUp:
+    """A follower's way to its leader's high watermark. It outlasts a change of leader."""
+
+    until: int
+    """That high watermark, as last told."""
+    is_copy: bool
+    """The log was empty when it began."""
+    is_stale: bool = False
+    """The log has not been written to for as long as tombstones are retained."""
+    asked_epoch: int = -1
+    """The leader epoch in which the leader was asked what it has removed."""
+    unknown_below: int = 0
+    """From its answer."""
+
+
+@dataclass(slots=True)
+class LogNotes:
+    inherited_start: int = -1
+    """The log start offset that another release left. It is recorded once a second replica has the same."""
+    has_local_front: bool = False
+    """Of a tiered log: no deletion of local segments is recorded, and the store has not explained a later first one."""
+    catch_up: CatchUp | None = None
+    has_set_aside: bool = False
+    """Whether the directory may have `.salvaged` files."""
+    awaits_return: bool = False
+    """Whether some of those have yet to be compared with the log, which may get their records back."""
