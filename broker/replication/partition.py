@@ -562,7 +562,7 @@ class Partition:
         effect, self.isr_state = transition(self.isr_state, event, told)
         return effect
 
-    def _forget_positions(self) -> None:
+    def forget_positions(self) -> None:
         """Under `lock`: the log has other files, in which the places of the followers' offsets mean nothing."""
         self.end_rests()
         for replica in self.remote_replicas.values():

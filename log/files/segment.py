@@ -199,7 +199,7 @@ class LogSegment:
                     break
         return self.first_batch_timestamp
 
-    def _last_batch_timestamp(self) -> int:
+    def last_batch_timestamp(self) -> int:
         """From its header; -1 if there is none. Raises `CorruptRecordError` and `CorruptIndexError`."""
         if not self.size:
             return -1
@@ -267,7 +267,7 @@ class LogSegment:
         size, timestamp = min(config.segment_bytes, indexable), first + self._max_age_ms()
         self._window = leader_epoch, size, timestamp, self.base_offset + MAX_RELATIVE_OFFSET
 
-    def _close_window(self) -> None:
+    def close_window(self) -> None:
         """Something that the window rests on has changed."""
         self._window = _CLOSED
 
@@ -354,7 +354,7 @@ class LogSegment:
         if walk(offset)[0] != position:
             raise CorruptRecordError(f"{self.path} is damaged, or its index is wrong, near offset {offset}")
 
-    def _size_below(self, offset: int) -> int:
+    def size_below(self, offset: int) -> int:
         """What a truncation to `offset` keeps. It never ends in damaged bytes."""
         if self.broken:
             return max((each.end for each in self._intact() if each.batch.last_offset < offset), default=0)
@@ -428,7 +428,7 @@ class LogSegment:
 
     def truncate_to(self, offset: int) -> int:
         """Drop every batch with last offset >= `offset` and return the bytes cut."""
-        position = self._size_below(offset)
+        position = self.size_below(offset)
         self.offset_index.truncate_to(offset)
         self.time_index.truncate_to(offset)
         self.txn_index.truncate_to(offset)

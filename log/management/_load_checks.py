@@ -151,7 +151,7 @@ class LoadChecks:
             segment.check_indexes(end_offset)
             segment.txn_index.check()
             is_vouched = base in self._seals and self._seals[base].max_timestamp == segment.max_timestamp.timestamp
-            if not is_vouched and segment._last_batch_timestamp() > segment.max_timestamp.timestamp:
+            if not is_vouched and segment.last_batch_timestamp() > segment.max_timestamp.timestamp:
                 return False  # retention would delete it early, and the followers' copies with it
         except (CorruptIndexError, CorruptRecordError, InconsistentMetadataError):
             return False

@@ -300,7 +300,7 @@ class Splice:
                 each for each in log.local.segments.from_floor(self.offsets.stop) if each.base_offset not in damaged
             ]
             unseal(log.directory, (each.base_offset for each in later))  # a seal vouches for a transaction index
-            log.producers._replace_snapshots(snapshots)
+            log.producers.replace_snapshots(snapshots)
             now_ms = log.env.clock.wall_ms()
             rebuild_producer_state(log.producers, log.local.segments, log.log_start_offset, log.log_end_offset, now_ms)
             log.producers.on_high_watermark_updated(log.high_watermark)
@@ -321,7 +321,7 @@ class Splice:
             for segment in reversed(self._new):
                 segment.change_suffix(SWAP_SUFFIX)
             fsync_directory(log.directory)
-            log._first_unstable = None  # its position is one in the old files
+            log.forget_unstable_position()
             replace_segments(log, self._new, self.old)
 
     def _discard_unused(self) -> None:

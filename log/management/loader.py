@@ -131,7 +131,7 @@ def open_log(
     log._stored_start = loader.stored_start
     loader.checks.record(log)
     if log.recorded_start < loader.stored_start:
-        log._store_start()  # or it would delete the records that take these offsets
+        log.store_start()  # or it would delete the records that take these offsets
     if config is not given:
         log.update_config(given)
     if topic_id is not None:

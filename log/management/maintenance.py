@@ -130,7 +130,7 @@ class LogMaintenance:
             }
             with self._writing(log_dir.path, log_dir.log_start_offsets):
                 for log in logs:
-                    log._store_start()
+                    log.store_start()
                 log_dir.log_start_offsets.write(offsets)
 
     @contextmanager

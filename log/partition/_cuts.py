@@ -75,7 +75,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
         first_batch = None if segment.broken else segment.translate_offset(offset)
         _lower_recorded_start(log, offset)
         unseal(log.directory, (each.base_offset for each in local.segments.from_floor(offset)))
-        if (salvages or keeps_damage) and (size := segment._size_below(offset)) < segment.size:
+        if (salvages or keeps_damage) and (size := segment.size_below(offset)) < segment.size:
             salvage_tail(segment.records, size)
         if salvages or keeps_damage:
             _salvage(log, local.segments.from_floor(offset)[1:] if salvages else ())
@@ -187,7 +187,7 @@ def _start_over(
             _write_start(log.directory, max(start, log.log_start_offset))
     if salvages:
         _salvage(log, list(local.segments))
-    local._remove_all_files(f"full truncation to {offset}")
+    local.remove_all_files(f"full truncation to {offset}")
     log.producers.truncate_fully_and_start_at(offset)
     if remote is not None:
         fsync_directory(log.directory)
@@ -197,7 +197,7 @@ def _start_over(
         log.producers.take_snapshot()
         _write_start(log.directory, start)
         fsync_directory(log.directory)
-    local._start_at(offset)
+    local.start_at(offset)
     _sync_end(log)
     drop_missing_from(log, 0)
     log.log_start_offset = start
@@ -218,7 +218,7 @@ def _lower_recorded_start(log: PartitionLog, offset: int) -> None:
     """The offsets from there on get new records, which nothing has asked to delete."""
     if offset < log.recorded_start:
         log.recorded_start = offset
-        log._store_start()
+        log.store_start()
 
 
 def _salvage(log: PartitionLog, segments: Sequence[LogSegment]) -> None:

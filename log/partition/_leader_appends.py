@@ -201,7 +201,7 @@ class Run:
 
 def revision_of(env: LogEnvironment) -> object:
     """Stays the same object until the settings or the topic id of a log change."""
-    return env._revision
+    return env.revision
 
 
 def write_run(log: PartitionLog, run: Run, batches: dict[Any, Batch], leader_epoch: int) -> None:

@@ -142,7 +142,7 @@ def _apply(log: PartitionLog, state: _State, check: SegmentCheck) -> bool:
         if is_corrected:
             logger.warning("%s: corrected the leader epochs of segment %d", log.topic_partition, base)
             log.env.files_rebuilt.mark()
-            log.active_segment._close_window()
+            log.active_segment.close_window()
     return True
 
 

@@ -125,8 +125,8 @@ class LogBase:
 
     def _note_change(self) -> None:
         """Under the lock: the decisions that appends rest on have to be made again."""
-        self.active_segment._close_window()
-        self.env._revision = object()
+        self.active_segment.close_window()
+        self.env.revision = object()
 
     @property
     def segments(self) -> list[LogSegment]:

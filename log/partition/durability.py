@@ -35,7 +35,7 @@ class LogDurability(LogBase):
         self.leader_epoch_cache.assign(epoch, offset, has_batch=False)
 
     def _on_leader_epochs_changed(self) -> None:
-        self.active_segment._close_window()
+        self.active_segment.close_window()
         if self.leader_epoch_cache.is_urgent:
             self.env.writes.soon("leader-epoch-cache-flush", self._in_directory(self.store_leader_epochs))
         else:
@@ -63,7 +63,7 @@ class LogDurability(LogBase):
 
     # ---- recorded start
 
-    def _store_start(self) -> None:
+    def store_start(self) -> None:
         """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""
         if self._stored_start == self.recorded_start or not self.env._records_starts:
             return

@@ -95,7 +95,7 @@ def _forget_epochs(log: PartitionLog) -> None:
             "%s: clearing the leader epoch cache because a batch uses an old message format", log.topic_partition
         )
         log.leader_epoch_cache.clear()
-        log.active_segment._close_window()
+        log.active_segment.close_window()
 
 
 def _write(log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: list[_Produced], is_old: bool) -> None:

@@ -68,7 +68,7 @@ class LogEnvironment:
         self.bound = bound if bound is not None else OpenFileBound(DEFAULT_OPEN_FILES)
         self.on_io_error = on_io_error
         self._making_locks = RLock()
-        self._revision = object()
+        self.revision = object()
         """Lock-free: replaced after the settings or the topic id of a log have changed."""
         self._records_starts = False
         """True for a broker, whose logs get their start from a checkpoint without a checksum. Anybody else who opens a
@@ -433,19 +433,19 @@ class LocalLog:
 
     def truncate_fully_and_start_at(self, offset: int) -> list[LogSegment]:
         """Drop everything and go on with one empty segment at `offset`; returns the segments that left the map."""
-        doomed = self._remove_all_files(f"full truncation to {offset}")
-        self._start_at(offset)
+        doomed = self.remove_all_files(f"full truncation to {offset}")
+        self.start_at(offset)
         return doomed
 
-    def _remove_all_files(self, reason: str) -> list[LogSegment]:
-        """The map keeps the segments for readers until `_start_at`."""
+    def remove_all_files(self, reason: str) -> list[LogSegment]:
+        """The map keeps the segments for readers until `start_at`."""
         self.truncations += 1
         doomed = list(self.segments)
         logger.info("%s: deleting segments %s: %s", self.topic_partition, self.segments.base_offsets()[::-1], reason)
         self.delete_files(doomed[::-1], asynchronously=True)
         return doomed
 
-    def _start_at(self, offset: int) -> None:
+    def start_at(self, offset: int) -> None:
         delete_segment_files(self.directory, offset)
         segment = self.new_segment(offset)
         segment.records.unused = False  # what it takes the place of may be on the disk

@@ -128,6 +128,11 @@ class LogOffsets(LogBase):
         if known is None or known.message_offset != offset:
             self._first_unstable = LogOffsetMetadata(offset)
 
+    def forget_unstable_position(self) -> None:
+        """Under the lock, when the segment that has the first unstable offset may be replaced."""
+        self._first_unstable = None
+        self.update_first_unstable_offset()
+
     def _metadata_of(self, offset: int) -> LogOffsetMetadata:
         return self.reading(lambda: self.local.offset_metadata(offset))
 

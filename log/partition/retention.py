@@ -136,7 +136,7 @@ def delete_oldest(
             advance(first_kept.base_offset)
             segments.remove_below(first_kept.base_offset)
             snapshots = log.producers.forget_snapshots(segment.base_offset for segment in doomed)
-        log._store_start()
+        log.store_start()
         # There may be thousands of files to rename, so appends go on meanwhile.
         log.local.remove_and_delete(doomed, asynchronously=True, reason=reason)
         discard_snapshots(log, snapshots)

@@ -375,7 +375,7 @@ class ProducerStateManager:
         if offset not in self._snapshots:
             insort(self._snapshots, offset)
 
-    def _replace_snapshots(self, snapshots: Mapping[int, bytes]) -> None:
+    def replace_snapshots(self, snapshots: Mapping[int, bytes]) -> None:
         """These take the place of all from the first of them on, which is written last. Forgets the state."""
         for offset in [each for each in self._snapshots if each >= min(snapshots)]:
             self.delete_snapshot(offset)

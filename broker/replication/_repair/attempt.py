@@ -202,7 +202,7 @@ class Attempt:
         partition = self._partition
         with partition.lock:
             yield
-            partition._forget_positions()
+            partition.forget_positions()
 
 
 def _is_among(batch: Batch, transactions: dict[int, int]) -> bool:

@@ -133,7 +133,7 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
 
 def _use(partition: Partition, future: PartitionLog) -> None:
     partition.log, partition.future_log = future, None
-    partition._forget_positions()
+    partition.forget_positions()
 
 
 def _align(partition: Partition, current: PartitionLog, future: PartitionLog) -> None:

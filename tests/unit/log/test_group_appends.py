@@ -131,7 +131,7 @@ def test_the_window_changes_nothing_whatever_happens_between_appends(tmp_path, s
             for log in logs:
                 event(log, drawn)
         data, epoch = producers.batch(), turn // 100
-        closed.active_segment._close_window()
+        closed.active_segment.close_window()
         first, second = (outcome_of(partial(appends.append_as_leader, log, data, epoch)) for log in logs)
         assert first == second
         assert kept.leader_epoch_cache.entries == closed.leader_epoch_cache.entries
