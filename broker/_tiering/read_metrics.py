@@ -37,11 +37,13 @@ class ReadMetrics:
         self._metrics.gauge(*_POOL, "RemoteLogReaderAvgIdlePercent", idle)
         self._metrics.gauge("kafka.log.remote", "RemoteLogManager", "RemoteFetchCacheBytes", cached)
 
-    def downloaded(self, topic: str, size: int, time_ms: int) -> None:
-        """One request for records; `size` is 0 if it failed."""
+    def fetched(self, topic: str, time_ms: int) -> None:
+        """One request for a consumer's records."""
         self._topics.mark(topic, _REQUESTS)
-        self._topics.mark(topic, _BYTES, size)
         self._times.update(time_ms)
+
+    def downloaded(self, topic: str, size: int) -> None:
+        self._topics.mark(topic, _BYTES, size)
 
     def failed(self, topic: str) -> None:
         self._topics.mark(topic, _ERRORS)

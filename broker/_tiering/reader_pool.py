@@ -104,6 +104,10 @@ class ReaderPool:
         """The keys of the running downloads, with those of all their chunks."""
         self._failures: OrderedDict[Hashable, tuple[ApiError, int]] = OrderedDict()
         self._to_recheck: set[TopicPartition] = set()
+        self._is_recheck_due = False
+        self._paid = threading.local()
+        """`size`: what the quota was charged for this thread's download before it began."""
+        tiering.store.on_download = self._count
         metrics.watch(
             lambda: len(self._queued), lambda: 1 - len(self._running) / self._threads, lambda: self._cache.size
         )
@@ -167,7 +171,7 @@ class ReaderPool:
         return True
 
     def submit(self, task: Callable[[], None]) -> None:
-        """Queue other work that reads the store. Raises `ApiError` if the queue is full."""
+        """Queue other work that reads the store; it waits for the quota too. Raises `ApiError` if the queue is full."""
         with self._lock:
             if len(self._queued) >= self._max_queued:
                 raise self._queue_is_full()
@@ -195,8 +199,19 @@ class ReaderPool:
     def _is_due(self, download: Download) -> bool:
         if self._failure_within(download.key, BACKOFF_MS):
             return False
-        if not download.chunks:
-            return True
+        return not download.chunks or self._is_within_quota()
+
+    def _count(self, key: str, size: int) -> None:
+        """Also for the downloads of other threads, such as local retention's, which never wait for the quota."""
+        paid = min(size, getattr(self._paid, "size", 0))
+        if paid:
+            self._paid.size -= paid
+        with self._lock:
+            self._rate.record(size - paid, self._clock.monotonic_ms())
+        if (topic := self._tiering.remote_logs.topic_of(key)) is not None:
+            self._metrics.downloaded(topic, size)
+
+    def _is_within_quota(self) -> bool:
         self._rate.bound = self._tiering.settings.fetch_quota.bytes_per_second
         now_ms = self._clock.monotonic_ms()
         if self._rate.per_second(now_ms) <= self._rate.bound:
@@ -207,12 +222,14 @@ class ReaderPool:
     def _start_queued(self) -> list[Hashable]:
         """In order of arrival, except that work that needs no memory passes the downloads that wait for some."""
         started: dict[Hashable, Callable[[], None]] = {}
-        has_room = True
+        has_room, is_throttled = True, False
         with self._lock:
             for key, work in list(self._queued.items()):
                 if len(self._running) >= self._threads:
                     break
                 if not isinstance(work, Download):
+                    if is_throttled := is_throttled or not self._is_within_quota():
+                        continue
                     started[key] = partial(self._run_task, key, work)
                 elif not work.size or (has_room := has_room and self._cache.reserve(work.size)):
                     started[key] = partial(self._download, work, False)
@@ -221,6 +238,8 @@ class ReaderPool:
                     continue
                 del self._queued[key]
                 self._running.add(key)
+        if is_throttled:
+            self._recheck_later()
         for run in started.values():
             self._executor.submit(run)
         return list(started)
@@ -235,11 +254,13 @@ class ReaderPool:
 
     def _download(self, download: Download, is_ahead: bool) -> None:
         began_ms, data, has_failed = self._clock.monotonic_ms(), None, False
+        self._paid.size = download.size
         try:
             data = download.run()
         except Exception as error:
             has_failed = True
             self._fail(download._replace(key=(_AHEAD, download.key)) if is_ahead else download, error)
+        self._paid.size = 0
         with self._lock:
             if not has_failed:
                 self._failures.pop(download.key, None)
@@ -250,8 +271,7 @@ class ReaderPool:
             self._running.remove(download.key)
             self._loading.difference_update(download.keys)
         if download.chunks:
-            size = 0 if data is None else len(data)
-            self._metrics.downloaded(download.partition.topic, size, self._clock.monotonic_ms() - began_ms)
+            self._metrics.fetched(download.partition.topic, self._clock.monotonic_ms() - began_ms)
         if self._queued:
             self._start_queued()
         self._wake(download.partition)
@@ -265,15 +285,17 @@ class ReaderPool:
             if len(self._failures) > _MAX_FAILURES:
                 self._failures.popitem(last=False)
 
-    def _recheck_later(self, partition: TopicPartition) -> None:
+    def _recheck_later(self, *partitions: TopicPartition) -> None:
         with self._lock:
-            is_scheduled = bool(self._to_recheck)
-            self._to_recheck.add(partition)
+            is_scheduled, self._is_recheck_due = self._is_recheck_due, True
+            self._to_recheck.update(partitions)
         if not is_scheduled:
             self._scheduler.schedule_once("remote-fetch-recheck", self._recheck, RECHECK_MS)
 
     def _recheck(self) -> None:
         with self._lock:
             partitions, self._to_recheck = self._to_recheck, set()
+            self._is_recheck_due = False
+        self._start_queued()
         for partition in sorted(partitions):
             self._wake(partition)

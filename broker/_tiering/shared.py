@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from odradek.broker._tiering.downloads import CountedStore
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.follower._rebuilds import Rebuilds
@@ -25,7 +26,8 @@ class Tiering:
         """Blocks, and raises `StoreError` if the store does not work."""
         self.problem: Callable[[], str | None] = lambda: None
         """What is wrong with the store or the tasks, for health checks. Does not block."""
-        self.remote_logs = RemoteLogs(store, cluster_id, self.settings.index_cache_bytes)
+        self.store = CountedStore(store)
+        self.remote_logs = RemoteLogs(self.store, cluster_id, self.settings.index_cache_bytes)
 
     def reconfigure(self) -> None:
         """A dynamic config has changed."""

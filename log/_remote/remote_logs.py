@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Container
 
-from odradek.log._remote.layout import Place
+from odradek.log._remote.layout import Place, id_text
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.reader import INDEX_CACHE_BYTES, Reader
@@ -20,7 +20,7 @@ class RemoteLog:
         self.store = store
         self.place = place
         self.read_back: dict[str, int] = {}
-        """By segment: the offset up to which an unfinished check has found its records intact. Lock-free: one step."""
+        """By segment: the offset up to which this replica has read it back. Lock-free: one step."""
         self.manifest: Manifest | None = None
         """None if it has not been read, or does not exist. Lock-free for readers: it is replaced in one step."""
         self.missing: Segment | None = None
@@ -56,6 +56,7 @@ class RemoteLogs:
         self.reader = Reader(store, index_cache_bytes)
         self._lock = threading.Lock()
         self._logs: dict[Place, RemoteLog] = {}
+        self._topics: dict[str, str] = {}
 
     def place_of(self, log: PartitionLog) -> Place:
         """Raises `StoreError` if the log has no topic id yet."""
@@ -69,9 +70,15 @@ class RemoteLogs:
         with self._lock:
             if place not in self._logs:
                 self._logs[place] = RemoteLog(self.store, place)
+                self._topics[id_text(place.topic_id)] = place.topic
             return self._logs[place]
 
     def keep_only(self, places: Container[Place]) -> None:
         """Forget the partitions that this broker no longer has."""
         with self._lock:
             self._logs = {place: remote for place, remote in self._logs.items() if place in places}
+            self._topics = {id_text(place.topic_id): place.topic for place in self._logs}
+
+    def topic_of(self, key: str) -> str | None:
+        """The topic of an object, if this broker has a partition of it. Lock-free: single look-ups."""
+        return next(filter(None, map(self._topics.get, key.split("/"))), None)

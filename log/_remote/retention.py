@@ -44,10 +44,13 @@ def apply_local_retention(log: PartitionLog, remote: RemoteLog, is_in_use: Calla
         return 0
     truncations = log.local.truncations
     end, loss = (0, None) if manifest is None else _stored_end(log, remote, manifest)
-    remote.read_back.clear()
     if not is_in_use():
         return 0
     deleted = delete_uploaded_segments(log, lambda: end if log.local.truncations == truncations else 0)
+    if manifest is not None and remote.read_back:
+        local = manifest.segments[manifest.position_of(log.local_log_start_offset) :]
+        read_back = remote.read_back
+        remote.read_back = {each.name: read_back[each.name] for each in local if each.name in read_back}
     if loss is not None:
         raise loss
     return deleted
@@ -85,8 +88,11 @@ def first_missing(remote: RemoteLog, manifest: Manifest, start: int, end: int) -
 def _check_objects(remote: RemoteLog, segment: Segment) -> None:
     """Raises `NotFound` if an object of the segment is missing, and `Damaged`.
 
-    It downloads them all, since nothing else reads them while a disk has the records.
+    It downloads them all, since nothing else reads them while a disk has the records. It does so once, also if the
+    segment spans several local ones.
     """
+    if remote.read_back.get(segment.name) == segment.end_offset:
+        return
     place, reader = remote.place, Reader(remote.store)  # not from a cache
     index = reader.index(place, segment)
     reader.snapshot(place, segment)
@@ -94,6 +100,7 @@ def _check_objects(remote: RemoteLog, segment: Segment) -> None:
     for chunks in (list(each) for _, each in groupby(left, attrgetter("part"))):
         reader.read(place, segment, chunks)
         remote.read_back[segment.name] = chunks[-1].last_offset + 1
+    remote.read_back[segment.name] = segment.end_offset
 
 
 def apply_total_retention(

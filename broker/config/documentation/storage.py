@@ -23,7 +23,7 @@ KEYS: dict[str, str] = {
     "log.cleaner.enable": "Whether logs with the compact policy are compacted.",
     "log.cleaner.threads": "Number of log cleaner threads, which compact logs.",
     "log.cleaner.dedupe.buffer.size": "Total memory for key deduplication across all cleaner threads, in bytes. Each "
-    "thread needs at least 1 MB.",
+    "thread needs at least 1 MB. Two thirds hold the keys of one pass, each with 12 more bytes.",
     "log.cleaner.io.buffer.size": "Total memory for I/O buffers across all cleaner threads, in bytes.",
     "log.cleaner.io.buffer.load.factor": "Maximum load factor of the cleaner's deduplication buffer, from 0 to 1.",
     "log.cleaner.io.max.bytes.per.second": "Limit on the combined read and write rate of all cleaner threads, in "
@@ -96,7 +96,7 @@ KEYS: dict[str, str] = {
     "remote.log.manager.copy.quota.window.size.seconds": "Tiered storage: length of each sample window for the copy "
     "quota, in seconds.",
     "remote.log.manager.fetch.max.bytes.per.second": "Tiered storage: rate limit for fetching from remote storage, in "
-    "bytes per second.",
+    "bytes per second. Every download counts; fetches and searches by time wait for it.",
     "remote.log.manager.fetch.quota.window.num": "Tiered storage: number of sample windows for the fetch quota.",
     "remote.log.manager.fetch.quota.window.size.seconds": "Tiered storage: length of each sample window for the fetch "
     "quota, in seconds.",

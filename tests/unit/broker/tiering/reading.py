@@ -133,6 +133,10 @@ class TieredBroker(LeadingBroker):
     def remote(self):
         return self.logs.of(self.log())
 
+    @property
+    def index_bytes(self):
+        return sum(len(data) for key, data in self.store.objects.items() if key.endswith("/index"))
+
     def start_fetch(
         self, offsets, *, committed=False, max_bytes=1 << 20, each_bytes=1 << 20, min_bytes=1, wait_ms=0, version=12,
         replica_id=-1, client=None,

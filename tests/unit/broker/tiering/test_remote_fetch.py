@@ -41,7 +41,7 @@ def with_remote_partitions(directory, count, batches=5, **settings):
 def test_every_batch_is_read_once_from_any_offset(tiered, each_bytes):
     for offset in (0, 3, 19, 20, 39, 40):
         assert tiered.consume(offset, each_bytes=each_bytes) == list(range(offset, 45))
-    assert tiered.metric("RemoteFetchBytesPerSec") == 40 * BATCH
+    assert tiered.metric("RemoteFetchBytesPerSec") == 40 * BATCH + tiered.index_bytes
 
 
 def test_a_fetch_waits_for_its_download_and_reports_the_offsets_of_the_log(tiered):
@@ -214,7 +214,7 @@ def test_blocks_that_are_read_ahead_stay_within_the_cache(tmp_path):
     for offset in range(0, 500, 5):
         assert offsets_of(broker.read(offset, each_bytes=CHUNK))[0] == offset
         assert broker.metric("RemoteFetchCacheBytes", **CACHE) <= 32 * CHUNK
-    assert (broker.metric("RemoteFetchBytesPerSec"), broker.downloads()) == (500 * BATCH, 2 + 25)
+    assert (broker.metric("RemoteFetchBytesPerSec"), broker.downloads()) == (500 * BATCH + broker.index_bytes, 27)
 
 
 @pytest.mark.parametrize("known", ["nothing", "older", "other history"])
@@ -263,7 +263,7 @@ def test_offsets_lost_in_an_unclean_election_are_skipped(tiered, lost, left):
 
 
 def test_over_the_quota_a_partition_is_empty_without_an_error(tiered):
-    tiered.set(fetch_quota=Quota(100, 11, 1))
+    tiered.set(fetch_quota=Quota(500, 11, 1))
     assert offsets_of(tiered.read(0)) == [0, 1, 2, 3, 4]
     result = tiered.read(5)
     assert (result.error, result.size, tiered.downloads()) == (0, 0, 1)
@@ -279,7 +279,7 @@ def test_downloads_are_counted_until_the_topic_goes(tiered):
     tiered.consume()
     for tags in ({}, {"topic": "t"}):
         counts = [tiered.metric(f"RemoteFetch{name}PerSec", **tags) for name in ("Requests", "Bytes")]
-        assert counts == [tiered.downloads(), 40 * BATCH]
+        assert counts == [tiered.downloads(), 40 * BATCH + tiered.index_bytes]
     tiered.delete()
     assert not [name for name, _ in tiered.metrics.items() if "Remote" in str(name) and "topic=" in str(name)]
 

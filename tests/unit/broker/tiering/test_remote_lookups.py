@@ -5,18 +5,20 @@ from functools import partial
 import pytest
 
 from odradek.broker._tiering.remote_reads import LANES
+from odradek.broker._tiering.settings import Quota
 from odradek.broker.config.share_group_keys import OffsetReset
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication._remote_tier import StoreNeededError
 from odradek.broker.share.dead_letter_records import Originals
 from odradek.broker.share.log_source import LogSource
 from odradek.log._remote.batches import batches_in
+from odradek.log._remote.retention import apply_local_retention
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.timer.news import News
 from tests.unit.broker.harness import TP
-from tests.unit.broker.tiering.reading import TIME, TieredBroker, small_chunks, tiered
+from tests.unit.broker.tiering.reading import CHUNK, TIME, TieredBroker, small_chunks, tiered
 from tests.unit.log.harness import batch
 
 __all__ = ["small_chunks", "tiered"]
@@ -201,3 +203,22 @@ def test_a_dead_letter_waits_for_its_remote_original_unless_that_is_damaged(tier
             tiered.download()
     assert originals.get(TP, 2).timestamp == TIME + 20
     assert originals.get(TP, 39) is None
+
+
+def test_searches_count_as_downloads_and_wait_for_the_quota(tiered):
+    tiered.set(fetch_quota=Quota(500, 11, 1))
+    found = []
+    for _ in range(2):
+        tiered.tier.look_up([partial(find, tiered, TIME)], 60_000, found.extend)
+        tiered.download()
+    assert (len(found), tiered.downloads()) == (1, 1)
+    assert tiered.metric("RemoteFetchBytesPerSec", topic="t") == CHUNK + tiered.index_bytes // 2
+    tiered.pass_time(3_000)
+    tiered.download()
+    assert [each.offset for each in found] == [0, 0]
+
+
+def test_reading_back_counts_as_a_download(tiered):
+    tiered.upload(deletes=False)
+    assert apply_local_retention(tiered.log(), tiered.remote, lambda: True) == 1
+    assert tiered.metric("RemoteFetchBytesPerSec", topic="t") > CHUNK

@@ -82,3 +82,15 @@ def test_a_check_that_the_store_interrupts_continues(replica):
         with pytest.raises(StoreError, match="timed out"):
             leader.trim()
     assert (leader.trim(), len(set(reads)), len(reads)) == (40, 10, 14)
+
+
+def test_a_segment_that_spans_several_local_ones_is_read_back_once(replica):
+    leader = replica().lead(0).write(9).upload()
+    follower = replica().follow(leader, 3, 6, 9)
+    leader.store.requests.clear()
+    for end in (3, 6, 9):
+        follower.configure(local_retention_bytes=follower.log.size - follower.log.segments[0].size)
+        assert follower.trim() == end
+    read = [key for _, key in leader.store.requests if key.startswith(leader.place.data_prefix)]
+    assert sorted(read) == sorted(leader.store.keys(leader.place.data_prefix))
+    assert not follower.remote.read_back
