@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from struct import Struct
+from typing import NamedTuple
 
 from odradek.broker.transactions.state import TransactionMetadata, TransactionState, Transition
 from odradek.log.topic_partition import TopicPartition
@@ -28,6 +30,27 @@ class StoredTransaction:
 
     transactional_id: str
     metadata: TransactionMetadata | None
+
+
+class _Usual(NamedTuple):
+    """One encoding of a value without partitions. `counts` stand for a null and an empty array."""
+
+    version: int
+    layout: Struct
+    counts: tuple[int, int]
+    tags: bytes
+    transaction_version: int = 0
+
+
+_KEY_HEADS = [size.to_bytes(4) for size in range(0x80)]
+_WITHOUT_PARTITIONS = {
+    each.layout.size: each
+    for each in (
+        _Usual(VALUE_VERSION, Struct(">hqhibiqq0s"), (-1, 0), b""),
+        _Usual(TAGGED_VALUE_VERSION, Struct(">hqhibbqq1s"), (0, 1), b"\0"),
+        _Usual(TAGGED_VALUE_VERSION, Struct(">hqhibbqq5s"), (0, 1), b"\1\2\2\0\2", 2),
+    )
+}
 
 
 def encode_key(transactional_id: str) -> bytes:
@@ -64,15 +87,25 @@ def decode(key: bytes, value: bytes | None) -> StoredTransaction:
 
 
 def _decode_key(key: bytes) -> str:
+    name = key[4:]
+    if len(name) < 0x80 and key[:4] == _KEY_HEADS[len(name)] and name.isascii():
+        return name.decode()
     if int.from_bytes(key[:2], "big", signed=True) != KEY_VERSION:
         raise UnknownKeyVersionError(key[:2].hex())
-    if len(key) < 0x8000 and key[2:4] == (len(key[4:])).to_bytes(2) and (name := key[4:]).isascii():
-        return name.decode()
     return TransactionLogKey.decode_versioned(key).transactional_id
 
 
 def _decode_metadata(key: bytes, value: bytes) -> TransactionMetadata:
+    """A load decodes up to millions of ids without partitions, so those do not go through the protocol's codec."""
     transactional_id = _decode_key(key)
+    if (usual := _WITHOUT_PARTITIONS.get(len(value))) is not None:
+        version, producer_id, epoch, timeout_ms, status, count, updated, started, tags = usual.layout.unpack(value)
+        if version == usual.version and count in usual.counts and tags == usual.tags and status in _STATES:
+            metadata = TransactionMetadata(
+                transactional_id, producer_id, timeout_ms, epoch, -1, -1, _STATES[status], set(), started, updated
+            )
+            metadata.transaction_version = usual.transaction_version
+            return metadata
     stored = TransactionLogValue.decode_versioned(value)
     if (state := _STATES.get(stored.transaction_status)) is None:
         raise ProtocolError(f"the transaction of {transactional_id!r} has unknown state {stored.transaction_status}")

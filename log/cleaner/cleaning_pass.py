@@ -19,7 +19,6 @@ from odradek.log.files.segment import LogSegment, SegmentOffsetOverflowError
 from odradek.log.partition._compacted import Removals, change_removals, removals_of
 from odradek.log.partition._damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records._bulk import HEADERS
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.topic_partition import TopicPartition
@@ -130,5 +129,5 @@ class Cleaner:
         following = log.local.segments.higher(segment.base_offset)
         offsets = range(segment.base_offset, log.log_end_offset if following is None else following.base_offset)
         progress = partial(self._progress, log)
-        found = _read_segment(segment.records, range(segment.size), offsets, HEADERS, self._io_buffer_size, progress)
+        found = _read_segment(segment.records, range(segment.size), offsets, self._io_buffer_size, progress)
         return chain.from_iterable(found)

@@ -33,7 +33,7 @@ Replace = Callable[[int, Sequence[int]], None]
 
 
 def _read_segment(
-    records: FileRecords, positions: range, offsets: range, depth: int, read_bytes: int, progress: Progress
+    records: FileRecords, positions: range, offsets: range, read_bytes: int, progress: Progress
 ) -> Iterator[Scan]:
     """The verified batches that fill `positions`. Raises CorruptRecordError, since what is not read is not kept.
 
@@ -41,7 +41,7 @@ def _read_segment(
     """
     end, headers, held = positions.start, 0, None
     try:
-        for found in scan_file(records, positions, offsets, depth, read_bytes):
+        for found in scan_file(records, positions, offsets, KEYS, read_bytes):
             progress(len(found.data))
             if held is not None:
                 yield held
@@ -137,7 +137,7 @@ class CleaningPasses:
         records = FileRecords(path)
         try:
             yield from _read_segment(
-                records, range(position, size), self._offsets[path], KEYS, self._plan.io_buffer_size, self._progress
+                records, range(position, size), self._offsets[path], self._plan.io_buffer_size, self._progress
             )
         finally:
             records.close()

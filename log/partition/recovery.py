@@ -129,7 +129,7 @@ class _Scan:
         """Note the epochs, timestamps and index entries of the first `count` batches."""
         if not count:
             return
-        if set(found.leader_epochs) != {self._epoch} or found.first_offsets[-1] >= self._epoch_end:
+        if found.leader_epochs.tolist().count(self._epoch) < len(found) or found.first_offsets[-1] >= self._epoch_end:
             for epoch, first in zip(found.leader_epochs[:count], found.first_offsets, strict=False):
                 if epoch != self._epoch or first >= self._epoch_end:
                     self._note_epoch(epoch, first)

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import os
 import struct
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from itertools import islice
 
 from odradek.log._disk import full_sync, watched_close
 from odradek.log.errors import CorruptSnapshotError
 from odradek.log.files._read_errors import read_file
-from odradek.log.files.handles import file_names, write_fully
+from odradek.log.files.handles import file_names, pwrite_fully, write_fully
 from odradek.log.files.names import offset_in
 from odradek.log.files.spare_descriptors import open_with_spare
 from odradek.log.producers.producer_entry import _SNAPSHOT_ENTRY, ProducerStateEntry
@@ -24,6 +25,7 @@ VERSION = 1
 
 _HEAD = struct.Struct(">hIi")
 _CRC_END = 6
+_PART_ENTRIES = 4096
 
 
 def snapshot_name(offset: int) -> str:
@@ -39,10 +41,7 @@ def snapshot_offset(name: str) -> int | None:
 
 def encode_snapshot(entries: Iterable[ProducerStateEntry]) -> bytes:
     """The content of a snapshot file."""
-    return _content([entry.encode() for entry in entries])
-
-
-def _content(encoded: list[bytes]) -> bytes:
+    encoded = [entry.encode() for entry in entries]
     body = b"".join(encoded)
     return _HEAD.pack(VERSION, crc32c(body, crc32c(len(encoded).to_bytes(4))), len(encoded)) + body
 
@@ -78,14 +77,20 @@ def write_snapshot(path: str | os.PathLike[str], entries: Iterable[ProducerState
 
     The file is written in place, as Kafka does: one that a crash has cut off fails its checksum and is ignored.
     """
-    _write(path, [entry.encode() for entry in entries], sync=sync)
+    encoded = [entry.encode() for entry in entries]
+    _write(path, len(encoded), iter(encoded), sync=sync)
 
 
-def _write(path: str | os.PathLike[str], encoded: list[bytes], *, sync: bool) -> None:
-    data = _content(encoded)
+def _write(path: str | os.PathLike[str], count: int, encoded: Iterator[bytes], *, sync: bool) -> None:
+    """In parts, since new memory for all would take longer than the writes. The first has the checksum, and is last."""
+    first = b"".join(islice(encoded, _PART_ENTRIES))
+    crc, position = crc32c(first, crc32c(count.to_bytes(4))), _HEAD.size + len(first)
     fd = open_with_spare(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     try:
-        write_fully(fd, data)
+        while part := b"".join(islice(encoded, _PART_ENTRIES)):
+            pwrite_fully(fd, part, position)
+            crc, position = crc32c(part, crc), position + len(part)
+        write_fully(fd, _HEAD.pack(VERSION, crc, count) + first)
         if sync:
             full_sync(fd)
     finally:

@@ -355,10 +355,9 @@ class ProducerStateManager:
         if offset <= self._last_snapshot_offset:
             return None
         self.is_durable = False
-        encoded = list(map(_ENCODED, self._entries.values()))
-        if len(encoded) <= _MAX_SORTED:
-            encoded.sort()
-        _write(self.snapshot_path(offset), encoded, sync=sync)
+        count = len(self._entries)
+        entries = self.entries() if count <= _MAX_SORTED else self._entries.values()
+        _write(self.snapshot_path(offset), count, map(_ENCODED, entries), sync=sync)
         if offset not in self._snapshots:
             insort(self._snapshots, offset)
         self._last_snapshot_offset = offset

@@ -138,9 +138,11 @@ static Py_ssize_t collect(const State *state, PyObject *const *args, const Py_bu
             at, first, first + delta, header->attributes, header->max_timestamp, header->producer_id,
             read_fixed(start + LOG_OVERHEAD, 4), PyList_Size(columns->keys),
         };
-        if (!extend(columns->rows, row, sizeof row) || !extend(columns->heads, start, ATTRIBUTES_OFFSET)
-            || (depth > HEADERS
-                && !collect_batch(state, args[0], at, &batch, header, depth > KEYS, args[4], columns, &work)))
+        if (!extend(columns->rows, row, sizeof row))
+            return -1;
+        if (depth > HEADERS
+            && !(extend(columns->heads, start, ATTRIBUTES_OFFSET)
+                 && collect_batch(state, args[0], at, &batch, header, depth > KEYS, args[4], columns, &work)))
             return -1;
         following = first + delta + 1;
         at += size;

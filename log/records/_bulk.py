@@ -68,7 +68,7 @@ class Scan:
 
     The records of batch `i` are those from `starts[i]` to before `starts[i + 1]`. Their columns are empty at the depth
     `HEADERS`, and `values` also at `KEYS`. `bases` has the base offset of each record's batch, and `kinds` is 0 for a
-    record with a key and a value. `heads` has the bytes of each batch that its checksum does not cover.
+    record with a key and a value. From `KEYS` on, `heads` has the bytes of each batch that no checksum covers.
     """
 
     def __init__(self, data: memoryview, found: tuple[Any, ...]) -> None:

@@ -19,6 +19,7 @@ NO_VALUE, NO_KEY = 1, 2
 ROW: Final = Struct("=8q")
 
 _HEADER: Final = Struct(">qiibIhi8xqq6xi").unpack_from
+_MIN_LENGTH: Final = HEADER_SIZE - LOG_OVERHEAD
 _ENTRY: Final = Struct("=qI")
 _OFFSET: Final = Struct("=q")
 _POSITION_BITS: Final = 40
@@ -41,27 +42,28 @@ class Columns:
 
 
 def scan_stored(data: memoryview, following: int, stop: int, depth: int, budget: Any, /) -> tuple[Any, ...]:
-    found, at, end, work, row = Columns(), 0, len(data), 0, ROW.pack
-    rows, heads, keys, following = found.rows, found.heads, found.keys, max(following, 0)
-    while end - at >= HEADER_SIZE and at + work < SCAN_BYTES:
-        first, length, epoch, magic, crc, attributes, delta, timestamp, producer_id, count = _HEADER(data, at)
-        after, last, checked = at + length + LOG_OVERHEAD, first + delta, at + ATTRIBUTES_OFFSET
-        if magic != 2 or not at + HEADER_SIZE <= after <= end or not following <= first <= last < stop:
+    found, at, end, row, unpack = Columns(), 0, len(data), ROW.pack, _HEADER
+    rows, records_before, previous, limit = found.rows, 0, max(following, 0) - 1, SCAN_BYTES
+    while at < limit and end - at >= HEADER_SIZE:
+        first, length, epoch, magic, crc, attributes, delta, timestamp, producer_id, count = unpack(data, at)
+        after = at + length + LOG_OVERHEAD
+        if magic != 2 or length < _MIN_LENGTH or after > end or first <= previous or delta < 0:
             break
-        if crc32c(data[checked:after]) != crc:
+        if (previous := first + delta) >= stop or crc32c(data[at + ATTRIBUTES_OFFSET : after]) != crc:
             break
-        rows += row(at, first, last, attributes, timestamp, producer_id, epoch, len(keys))
-        heads += data[at:checked]
+        rows += row(at, first, previous, attributes, timestamp, producer_id, epoch, records_before)
         if depth:
+            found.heads += data[at : at + ATTRIBUTES_OFFSET]
+            records_before += count
             records = data[at + HEADER_SIZE : after]
             if attributes & CODEC_MASK and records:
                 records = budget.expand(attributes & CODEC_MASK, records)
-                work += len(records)
+                limit -= len(records)
             try:
                 _collect(bytes(records), first, count, depth > KEYS, found)
             except (InvalidRecordError, IndexError, OverflowError):
                 raise InvalidRecordError(f"the records of the batch at offset {first} are malformed") from None
-        following, at = last + 1, after
+        at = after
     return found.result(at)
 
 

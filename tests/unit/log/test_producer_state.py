@@ -384,3 +384,13 @@ def test_transaction_index(tmp_path: Path) -> None:
     path.write_bytes(b"\x01" + bytes(33))
     with pytest.raises(InconsistentMetadataError):
         TransactionIndex(path, 0).check()
+
+
+def test_a_snapshot_of_many_producers_is_written_in_parts(tmp_path: Path) -> None:
+    producers = ProducerStateManager(TopicPartition("t", 0), tmp_path, ManualClock())
+    for producer_id in reversed(range(10_001)):
+        producers.load_entry(ProducerStateEntry(producer_id, 0, -1, NOW, None, [BatchMetadata(0, producer_id, 0, NOW)]))
+    producers.last_entry(5).add_next(20_000, 2, NOW + 1)
+    producers.map_end_offset = 20_001
+    stored = read_snapshot(producers.snapshot_path(producers.take_snapshot(sync=False)))
+    assert encode_snapshot(reversed(stored)) == encode_snapshot(producers.entries())
