@@ -30,6 +30,8 @@ logger = logging.getLogger("broker.server_process")
 
 WRONG_CONFIGURATION = 2
 _GC_THRESHOLDS = (20_000, 20, 50)
+_SWITCH_INTERVAL_S = 0.0002
+"""Beside a busy thread, the event loop waits this long for the GIL after each system call. Python's default is 5 ms."""
 
 
 def parse_overrides(overrides: Sequence[str]) -> dict[str, str]:
@@ -82,6 +84,7 @@ def run_server(
 
 def _run(config: KafkaConfig, make_server: Callable[..., BrokerServer]) -> int:
     keep_freed_memory()
+    sys.setswitchinterval(_SWITCH_INTERVAL_S)
     stop = catch_stop_signals()
     if FALLBACK_NOTICE is not None:
         logger.warning("%s", FALLBACK_NOTICE)
