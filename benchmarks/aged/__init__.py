@@ -1,0 +1,1 @@
+"""The aged cluster: large groups and long histories, beside Apache Kafka."""
