@@ -441,9 +441,9 @@ def _end_compaction_while_replicas_differ(site, *uncompacted):
     site.send(0, TABLE, (b"kept too", site.rng.randbytes(400)))
     site.end(0)
     site.end(1, commit=False)
-    for key in range(2):
-        site.send(0, TABLE, (b"last %d" % key, site.rng.randbytes(400)))
-        site.end(0)
+    for key in range(3):  # the cleaner keeps the header of a producer's last batch
+        site.send(1, TABLE, (b"last %d" % key, site.rng.randbytes(400)))
+        site.end(1)
         site.cluster.runtime.run_for(1_200)
     assert [b"aborted 0" in _stored_keys(site, each) for each in BROKERS] == [each in uncompacted for each in BROKERS]
     policy = AlterableConfig(name="cleanup.policy", value="delete")
