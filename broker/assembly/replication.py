@@ -90,16 +90,8 @@ def make_replica_manager(
     report = reporter.report
     set_aside = metrics.meter("kafka.server", "ReplicaManager", "RecordsSetAsidePerSec").mark
     peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap))
-    side = FollowerSide(
-        partitions,
-        traffic,
-        config.version,
-        delayed.fetch.check_and_complete,
-        rebuilds,
-        report,
-        set_aside,
-        peers.holding,
-    )
+    on_committed = delayed.fetch.check_and_complete
+    side = FollowerSide(partitions, traffic, config.version, on_committed, rebuilds, report, set_aside, peers.holding)
     selector_class = config.get_optional_str("replica.selector.class")
     manager = ReplicaManager(
         config,
