@@ -44,6 +44,8 @@ class Ballots:
         self.disputed: set[TopicPartition] = set()
         """A follower's report has deposed their last leader."""
         self.min_isrs: dict[str, int] = {}
+        self.stalls: dict[int, tuple[int, frozenset[TopicPartition]]] = {}
+        """By broker: when it last reported a stalled log directory, and the partitions there."""
         self._opened_ms: dict[TopicPartition, int] = {}
         self._changed_ms: dict[int, int] = {}
         self._acknowledged: dict[int, Mapping[TopicPartition, LogEnd]] = {}
@@ -105,7 +107,7 @@ class Ballots:
             state,
             online,
             {broker: found[broker] for broker in replicas if broker in found and broker in online},
-            self._min_isr(partition.topic),
+            self.min_isr(partition.topic),
             is_disputed=partition in self.disputed,
             acknowledged={broker: end for broker, end in stops if end is not None},
             ages_ms={broker: now - self._changed_ms.get(broker, now) for broker in replicas},
@@ -122,7 +124,7 @@ class Ballots:
         """
         if self.is_guarded(partition):
             replicas = self._cluster.replicas(partition)
-            min_isr = len(replicas) if keeps_all else self._min_isr(partition.topic)
+            min_isr = len(replicas) if keeps_all else self.min_isr(partition.topic)
             after = with_eligibility(before, after, replicas, min_isr)
         elif before.eligibility.is_stored or not after.eligibility.is_empty:
             after = replace(after, eligibility=_Eligibility(is_stored=before.eligibility.is_stored))
@@ -136,6 +138,6 @@ class Ballots:
                 self._due_ms = now + wait.wait_ms
                 self.timing.elect_in(wait.wait_ms + 1)
 
-    def _min_isr(self, topic: str) -> int:
+    def min_isr(self, topic: str) -> int:
         """Too high a guess is safe: a leader that could commit despite eligible replicas asks to drop them first."""
         return self.min_isrs.get(topic, 2)

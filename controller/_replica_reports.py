@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from dataclasses import replace
 
+from odradek.controller._stalls import take_stalls
 from odradek.controller.core import ControllerCore
 from odradek.controller.leader_election_rules import Election
 from odradek.controller.reassignment import Reassignment
@@ -24,7 +25,8 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
     context.ballots.min_isrs.update(
         (each.topic, each.min_isr) for each in reports.topics if each.topic in context.topics
     )
-    _relieve(core, broker, [TopicPartition(each.topic, each.partition) for each in reports.stalled])
+    stalled = [TopicPartition(each.topic, each.partition) for each in reports.stalled]
+    _remove_from_isr(core, [PartitionReplica(each, broker) for each in take_stalls(core, broker, stalled)])
     changed: list[TopicPartition] = []
     leaving: list[PartitionReplica] = []
     for report in reports.replicas:
@@ -49,25 +51,6 @@ def elect_waiting(core: ControllerCore, reassignment: Reassignment, changed: lis
     if unchanged := [partition for partition in changed if partition not in elected]:
         core.send_update_metadata(unchanged)
     reassignment.resume(lambda partition, _: partition in elected)
-
-
-def _relieve(core: ControllerCore, broker: int, stalled: list[TopicPartition]) -> None:
-    """As at a controlled shutdown, for these replicas alone. The last online member of an ISR stays."""
-    context = core.context
-    led: list[TopicPartition] = []
-    followed: list[TopicPartition] = []
-    for partition in stalled:
-        state = context.leadership.get(partition)
-        if state is None or broker not in state.isr or context.is_queued_for_deletion(partition.topic):
-            continue
-        if any(each != broker and context.is_replica_online(each, partition) for each in state.isr):
-            (led if state.leader == broker else followed).append(partition)
-    if led or followed:
-        names = [str(each) for each in (*led, *followed)]
-        logger.warning("Removing replica %d from the ISR of %s: its log directory is stalled", broker, names)
-        rule = core.partitions.handover_rule({broker, *context.shutting_down})
-        core.partitions.change(led, PartitionStatus.ONLINE, rule)
-        _remove_from_isr(core, [PartitionReplica(partition, broker) for partition in followed])
 
 
 def _raise_epochs(core: ControllerCore, broker: int, wishes: list[EpochWish]) -> None:

@@ -108,6 +108,12 @@ class DiskWatch:
         """Whether a call has lasted the timeout, although perhaps nobody waits for it."""
         return any(each.state.slow_ms >= max(self._timeout_ms, 1) for each in self.directories)
 
+    def troubles(self, *, are_stalled: bool) -> list[str]:
+        """The stalled directories, or those that are only blocked, each with its call."""
+        states = ((each.path, each.state) for each in self.directories)
+        wanted = ((path, it) for path, it in states if it.is_stalled == are_stalled and (are_stalled or it.is_blocked))
+        return [f"{path}: {state.slowest}" for path, state in wanted]
+
     def late_in(self, key: Hashable) -> Directory | None:
         """The directory that has yet to do an attempt with this key."""
         for directory in self.directories:
@@ -181,9 +187,11 @@ class DiskWatch:
                 if call.directory and not (call.is_read and call.thread in call.directory.readers)
             ]
             own = [call for call in slow if call.thread in threads]
+            for call in slow if own else ():  # a thread's own call replaces an earlier guess
+                call.stuck = call.stuck.difference(each.thread for each in own) | ({call.thread} & set(threads))
             unexplained = set(threads).difference(*(call.stuck for call in slow))
             recent = [call for call in slow if call.thread in AWAITED and not (call.stuck and call.age_ms > HUNG_MS)]
-            for call in [each for each in own if each.thread in unexplained] or recent or slow:
+            for call in own or recent or slow:
                 call.stuck |= unexplained
             self._publish()
 

@@ -24,8 +24,8 @@ class TimerTask(Entry):
     __slots__ = ("_timer", "delay_ms")
 
     def __init__(self, delay_ms: int) -> None:
-        self._next = None
-        self._prev = None
+        self.next_link = None
+        self.prev_link = None
         self._timer: SystemTimer | None = None
         self.delay_ms = delay_ms
 
@@ -115,7 +115,7 @@ class SystemTimer:
         with self._lock:
             if self._closed:
                 return
-            if task._next is not None:
+            if task.next_link is not None:
                 if task._timer is not self:
                     raise ValueError("the task is already scheduled on another timer")
                 wheel.remove(task)
@@ -198,7 +198,7 @@ class SystemTimer:
             now = self._monotonic_ms()
             budget = _SLICE
             while budget > 0:
-                entry = draining._next
+                entry = draining.next_link
                 if entry is draining:
                     if not wheel.pop_due_bucket(now, draining):
                         break

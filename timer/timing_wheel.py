@@ -13,17 +13,14 @@ from collections.abc import Iterator
 from heapq import heappop, heappush
 from itertools import islice
 
+from odradek.timer._link import Link
 
-class Entry:
-    """A node of a bucket's ring; tasks are nodes themselves, so that a timer allocates nothing per task.
 
-    `_next` is None exactly when the entry is in no ring.
-    """
+class Entry(Link):
+    """A node of a bucket's ring; tasks are nodes themselves, so that a timer allocates nothing per task."""
 
-    __slots__ = ("_next", "_prev", "expiration_ms")
+    __slots__ = ("expiration_ms",)
 
-    _next: "Entry | None"
-    _prev: "Entry | None"
     expiration_ms: int
 
 
@@ -33,20 +30,20 @@ class Bucket(Entry):
     __slots__ = ("index",)
 
     def __init__(self, index: int) -> None:
-        self._next = self
-        self._prev = self
+        self.next_link = self
+        self.prev_link = self
         self.expiration_ms = -1
         self.index = index
 
     def __iter__(self) -> Iterator[Entry]:
-        entry = self._next
+        entry = self.next_link
         while entry is not None and entry is not self:
             yield entry
-            entry = entry._next
+            entry = entry.next_link
 
     @property
     def empty(self) -> bool:
-        return self._next is self
+        return self.next_link is self
 
 
 class Level:
@@ -114,22 +111,22 @@ class TimingWheel:
         if bucket.expiration_ms != due:
             bucket.expiration_ms = due
             heappush(self.queue, (due, bucket.index, bucket))
-        tail = bucket._prev
-        entry._prev = tail
-        entry._next = bucket
-        tail._next = bucket._prev = entry  # type: ignore[union-attr]  # a bucket's own links are never None
+        tail = bucket.prev_link
+        entry.prev_link = tail
+        entry.next_link = bucket
+        tail.next_link = bucket.prev_link = entry
         self._size += 1
         return True
 
     def remove(self, entry: Entry) -> bool:
         """Take an entry out of whatever ring holds it; False if none does."""
-        following = entry._next
+        following = entry.next_link
         if following is None:
             return False
-        previous = entry._prev
-        previous._next = following  # type: ignore[union-attr]  # both links are set or neither is
-        following._prev = previous
-        entry._next = entry._prev = None
+        previous = entry.prev_link
+        previous.next_link = following
+        following.prev_link = previous
+        entry.next_link = entry.prev_link = None
         self._size -= 1
         return True
 
@@ -184,12 +181,12 @@ def _size(bucket: Bucket, most: int) -> int:
 
 def _splice(source: Bucket, target: Bucket) -> None:
     """Move all entries of a non-empty ring to the end of another, in O(1)."""
-    first, last, tail = source._next, source._prev, target._prev
+    first, last, tail = source.next_link, source.prev_link, target.prev_link
     assert first is not None
     assert last is not None
     assert tail is not None
-    tail._next = first
-    first._prev = tail
-    last._next = target
-    target._prev = last
-    source._next = source._prev = source
+    tail.next_link = first
+    first.prev_link = tail
+    last.next_link = target
+    target.prev_link = last
+    source.next_link = source.prev_link = source

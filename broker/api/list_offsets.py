@@ -14,15 +14,20 @@ watermark yet; 6 flexible; 7-9 the special timestamps above; 10 a timeout for lo
 from __future__ import annotations
 
 import logging
+from collections import deque
 from functools import partial
 
 from odradek.broker.replication import partition_reads
+from odradek.broker.replication._availability import Busy
+from odradek.broker.replication._cold_reads import reader_for
 from odradek.broker.replication._remote_tier import StoreNeededError, remote_tier_of
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID
+from odradek.broker.requests._failures import fail_call
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -38,7 +43,8 @@ logger = logging.getLogger("broker.api.list_offsets")
 
 _LOWEST_TIMESTAMP = {11: -6, 10: -5, 9: -5, 8: -4, 7: -3}
 
-_RemoteLookup = tuple[TopicPartition, ListOffsetsPartition, list[ListOffsetsPartitionResponse], int]
+_WITHOUT_READ = (LATEST_TIMESTAMP, EARLIEST_TIMESTAMP, EARLIEST_LOCAL_TIMESTAMP)
+_Lookup = tuple[TopicPartition, ListOffsetsPartition, list[ListOffsetsPartitionResponse], int]
 """What is asked, and the list and position of its response."""
 
 
@@ -67,7 +73,7 @@ def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse | None:
             key = (topic.name, partition.partition_index)
             (duplicates if key in seen else seen).add(key)
     topics = []
-    remote: list[_RemoteLookup] = []
+    searches: list[_Lookup] = []
     for topic in request.topics:
         denied = not may(call, Operation.DESCRIBE, ResourceType.TOPIC, topic.name)
         answers: list[ListOffsetsPartitionResponse] = []
@@ -78,21 +84,45 @@ def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse | None:
                 error = ErrorCode.INVALID_REQUEST
             else:
                 tp = TopicPartition(topic.name, partition.partition_index)
-                try:
+                if partition.timestamp in _WITHOUT_READ and call.version > 0:
                     answers.append(_answer(call, tp, partition))
                     continue
-                except StoreNeededError:
-                    remote.append((tp, partition, answers, len(answers)))
-                    error = ErrorCode.UNKNOWN_SERVER_ERROR  # until the lookup replaces it
+                searches.append((tp, partition, answers, len(answers)))
+                error = ErrorCode.UNKNOWN_SERVER_ERROR  # until the search replaces it
             answers.append(ListOffsetsPartitionResponse(partition_index=partition.partition_index, error_code=error))
         topics.append(ListOffsetsTopicResponse(name=topic.name, partitions=answers))
-    if not remote:
+    if not searches:
         return ListOffsetsResponse(topics=topics)
-    _respond_after(call, ListOffsetsResponse(topics=topics), remote)
+    _search(call, ListOffsetsResponse(topics=topics), deque(searches), [])
     return None
 
 
-def _respond_after(call: Call[ListOffsetsRequest], response: ListOffsetsResponse, remote: list[_RemoteLookup]) -> None:
+def _search(
+    call: Call[ListOffsetsRequest], response: ListOffsetsResponse, left: deque[_Lookup], remote: list[_Lookup]
+) -> None:
+    """Each log is searched by a reader of its directory. What needs the remote store follows."""
+    while left:
+        tp, asked, answers, position = lookup = left[0]
+        try:
+            if (directory := reader_for(call.broker.replica_manager.partitions.get_log(tp))) is not None:
+                directory.read(partial(_search, call, response, left, remote))
+                return
+            answers[position] = _answer(call, tp, asked)
+        except Busy:
+            answers[position].error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
+        except StoreNeededError:
+            remote.append(lookup)
+        except Exception as error:
+            fail_call(call, error)
+            return
+        left.popleft()
+    if remote:
+        _respond_after(call, response, remote)
+    else:
+        call.respond(response)
+
+
+def _respond_after(call: Call[ListOffsetsRequest], response: ListOffsetsResponse, remote: list[_Lookup]) -> None:
     def respond(results: list[ListOffsetsPartitionResponse | Exception]) -> None:
         for (tp, _, answers, position), result in zip(remote, results, strict=True):
             if not isinstance(result, Exception):

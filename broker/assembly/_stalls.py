@@ -35,7 +35,7 @@ def watch_disks(
     disks.crews += [server.relieve, context.workers.relieve]
     disks.listeners += [stalled.on_check, gate.on_check, partial(_release_brokers, disks, server)]
     dispatcher.stall_gate = gate
-    health.add_warning("slow log directories", partial(_blocked, disks))
+    health.add_warning("slow log directories", lambda: "; ".join(disks.troubles(are_stalled=False)) or None)
     disks.start()
 
 
@@ -50,8 +50,3 @@ def _release_brokers(disks: DiskWatch, server: SocketServer) -> None:
 
 def _slow_ms(directory: Directory) -> float:
     return directory.state.slow_ms
-
-
-def _blocked(disks: DiskWatch) -> str | None:
-    states = ((each.path, each.state) for each in disks.directories)
-    return "; ".join(f"{path}: {it.slowest}" for path, it in states if it.is_blocked and not it.is_stalled) or None

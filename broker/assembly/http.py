@@ -102,9 +102,7 @@ def log_dirs_check(manager: LogManager) -> Check:
     def check() -> str | None:
         offline, disks = manager.offline_log_dirs, manager.env.disks
         problems = [f"offline: {', '.join(offline)}"] if offline else []
-        problems += [
-            f"stalled: {each.path}: {each.state.slowest}" for each in disks.directories if each.state.is_stalled
-        ]
+        problems += [f"stalled: {each}" for each in disks.troubles(are_stalled=True)]
         return "; ".join(problems) or None
 
     return check

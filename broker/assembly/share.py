@@ -59,7 +59,7 @@ def _assemble(broker: BrokerContext, scheduler: Scheduler) -> SharePartitions:
     )
     sessions = ShareSessions(broker.config.get_int("group.share.max.share.sessions"))
     partitions = SharePartitions(partial(_locate, broker), services, sessions, purgatory, broker.metrics)
-    partitions._disks = broker.replica_manager.disks
+    partitions.disks = broker.replica_manager.disks
     return partitions
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 
 from odradek.broker.coordinator.coordinator_log import Batch
+from odradek.log._disk import awaited
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
 from odradek.log.partition._damage import damage_of, suspect
@@ -45,13 +46,14 @@ class StoredBatches(Iterator[Batch]):
 
     def _read(self, position: int, depth: int) -> Iterator[Scan]:
         log = self._log
-        found = log.read(position, self._chunk_bytes, min_one_message=True)
+        with awaited():  # the coordinator's clients wait for its load
+            found = log.read(position, self._chunk_bytes, min_one_message=True)
         base = found.fetch_offset_metadata.segment_base_offset
         later = log.local.segments.higher(base)
         offsets = range(base, later.base_offset if later else log.log_end_offset)
         try:
             held, is_first = None, True
-            for each in scans(found.records.read(), offsets, depth):
+            for each in scans(awaited()(found.records.read)(), offsets, depth):
                 if held is not None:
                     yield held
                 held, is_first = each, held is None

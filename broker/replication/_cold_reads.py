@@ -44,6 +44,15 @@ class ColdRead(Exception):
         self.directory.read(read)
 
 
+def reader_for(log: PartitionLog | None, *, is_follower: bool = False) -> Directory | None:
+    """The directory whose reader has to read this log; None if the calling thread may. Raises `Busy`."""
+    if log is None or (directory := log.env.disks.of(log.local.directory)).is_reader():
+        return None
+    if not directory.takes_read(of_follower=is_follower):
+        raise Busy
+    return directory
+
+
 def read_cold(
     partition: Partition, log: PartitionLog, params: FetchParams, offset: int, max_bytes: int, min_one: bool
 ) -> FetchDataInfo:
@@ -51,9 +60,8 @@ def read_cold(
 
     Raises `ColdRead` on another thread than a reader, and if the partition has changed meanwhile; or `Busy`.
     """
-    directory = log.env.disks.of(log.local.directory)
-    if not directory.is_reader():
-        raise ColdRead(directory) if directory.takes_read(of_follower=params.replica_id >= 0) else Busy
+    if (directory := reader_for(log, is_follower=params.replica_id >= 0)) is not None:
+        raise ColdRead(directory)
     before, info = (log, partition.truncations, partition.leader_epoch), None
     partition.lock.release()
     try:
@@ -66,4 +74,5 @@ def read_cold(
         if before != (partition.log, partition.truncations, partition.leader_epoch):
             if info is not None:
                 info.records.release()
-            raise ColdRead(directory)  # also in place of an error, which the change may have caused
+            # Also in place of an error, which the change may have caused.
+            raise ColdRead(log.env.disks[log.parent_dir])

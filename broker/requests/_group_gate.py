@@ -39,6 +39,8 @@ class GroupGate:
         # Lock-free: a stale answer only changes how the request waits.
         if group is None or (group not in self._waiting and _is_free(group, _PATIENCE_MS)):
             return False
+        if call.header.api_key == ApiKey.HEARTBEAT and call.broker.replica_manager.disks.is_slow:
+            return False  # a write may hang with the lock, and the handler can do without that
         with self._lock:
             waiting = self._waiting.setdefault(group, [])
             waiting.append(call.raw)

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple, Protocol
 
 from odradek.broker.config.share_group_keys import OffsetReset
 from odradek.broker.replication import partition_reads
+from odradek.broker.replication._availability import Busy
+from odradek.broker.replication._cold_reads import ColdRead
 from odradek.broker.replication._remote_tier import AwaitedRead, StoreNeededError, remote_tier_of
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData
@@ -33,6 +36,7 @@ from odradek.timer.clock import Clock
 
 _CHUNK_BYTES = 8192
 """Read at a time: many headers of small batches, and little of the records of a large one."""
+_AHEAD_BYTES = 1 << 20
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 _FETCH_VERSION = 12
 _PARAMS = {
@@ -70,7 +74,7 @@ class Source(Protocol):
     def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
         """The batches that hold the offsets, or as many as fit. With `is_first`, at least one whatever its size.
 
-        None also while they are being downloaded from the remote store; the partition's fetches are checked afterwards.
+        None also while they are being read ahead or downloaded; the partition's fetches are checked afterwards.
         """
 
     def reset_offset(self, reset: OffsetReset) -> int:
@@ -84,6 +88,8 @@ class LogSource:
         self._partition = partition
         self._clock = clock
         self._reported: ApiError | None = None
+        self._ahead, self._is_reading_ahead = range(0), False
+        """The offsets that were last read into the page cache. Lock-free: one reader at a time sets both."""
         self._search: tuple[OffsetReset, list[int | Exception]] | None = None
         """A search of the remote store; the list gets its result."""
 
@@ -99,7 +105,17 @@ class LogSource:
 
     def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
         wanted = FetchPartitionData(self._partition.topic_id, first, -1, max_bytes, NO_EPOCH)
-        found = partition_reads.read_records(self._partition, _PARAMS[committed], wanted, max_bytes, is_first, 0, False)
+        try:
+            found = partition_reads.read_records(
+                self._partition, _PARAMS[committed], wanted, max_bytes, is_first, 0, False, None, self._is_old(first)
+            )
+        except ColdRead as cold:
+            if not self._is_reading_ahead:
+                self._is_reading_ahead = True
+                cold.directory.read(partial(self._read_ahead, wanted, committed))
+            return None
+        except Busy:
+            return None
         if type(found) is AwaitedRead:
             found.request()
             if found.failure is not None and found.failure is not self._reported:
@@ -117,6 +133,28 @@ class LogSource:
             raise
         finally:
             found.release()
+
+    def _is_old(self, offset: int) -> bool:
+        """Whether it may have left the page cache. A log of one small segment is not worth a wait."""
+        log = self._partition.log
+        if log is None or offset in self._ahead:
+            return False
+        return offset < (active := log.active_segment).base_offset or active.size > _AHEAD_BYTES
+
+    def _read_ahead(self, wanted: FetchPartitionData, committed: bool) -> None:
+        """On a reader thread, without the share partition's lock. The read that follows meets any error again."""
+        partition, first = self._partition, wanted.fetch_offset
+        last, size = first, max(wanted.max_bytes, _AHEAD_BYTES)
+        with suppress(Exception):
+            found = partition_reads.read_records(
+                partition, _PARAMS[committed], wanted, size, True, 0, False, None, True
+            )
+            try:
+                last = max(batch.last_offset for batch in _headers(found.records, first)) if found.size else first
+            finally:
+                found.release()
+        self._ahead, self._is_reading_ahead = range(first, last + 1), False
+        partition.environment.delayed.check_all(partition.topic_partition)
 
     def reset_offset(self, reset: OffsetReset) -> int:
         if self._search is None or self._search[0] != reset:

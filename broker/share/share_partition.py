@@ -114,7 +114,7 @@ class Acquired(NamedTuple):
 class SharePartition:
     """Thread-safe."""
 
-    _disks = DiskWatch(SystemClock())
+    disks = DiskWatch(SystemClock())
     """Replaced by that of the logs."""
 
     def __init__(self, key: ShareKey, topic_partition: TopicPartition, source: Source, services: Services) -> None:
@@ -143,7 +143,7 @@ class SharePartition:
 
     def reload(self) -> None:
         """Acquire nothing until the stored state has been read again: the group's offsets may have been reset."""
-        if self._disks.is_blocking:
+        if self.disks.is_blocking:
             self._sync._distrust()
             return
         with self._lock:
@@ -176,7 +176,7 @@ class SharePartition:
 
     def has_records(self) -> bool:
         """A cheap check before `acquire`. Raises ApiError if this broker can no longer serve the partition."""
-        if self._disks.is_blocking:
+        if self.disks.is_blocking:
             self._require_log()
         with self._lock:
             has_records = self._select(1, self._settings) is not None
@@ -185,7 +185,7 @@ class SharePartition:
 
     def acquire(self, session: ShareSession, limits: Limits) -> Acquired | None:
         """Lock records for the session. Raises ApiError or an error of the log."""
-        if self._disks.is_blocking:
+        if self.disks.is_blocking:
             self._require_log()
         with self._lock:
             found = self._read(limits) if session.is_open else None
@@ -267,7 +267,7 @@ class SharePartition:
 
     def acknowledge(self, session: ShareSession, acknowledgements: Sequence[Acknowledgement], on_done: Done) -> None:
         """Apply all or none, and call back once they are stored. Offsets below the start offset are ignored."""
-        if self._disks.is_blocking:
+        if self.disks.is_blocking:
             try:
                 self._require_log()
             except ApiError as error:
@@ -291,7 +291,7 @@ class SharePartition:
 
     def release(self, session: ShareSession) -> None:
         """Release all that a session holds."""
-        if self._disks.is_free(self._lock):  # or else the records are released when their locks expire
+        if self.disks.is_free(self._lock):  # or else the records are released when their locks expire
             self._release(lambda lock: lock.session is session)
 
     def _expire(self) -> None:

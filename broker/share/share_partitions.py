@@ -40,7 +40,7 @@ class SharePartitions:
         self._locate = locate
         self._services = services
         self._purgatory = purgatory
-        self._disks = SharePartition._disks
+        self.disks = SharePartition.disks
         """Replaced by that of the logs."""
         self._lock = threading.Lock()
         self._loaded: dict[ShareKey, SharePartition] = {}
@@ -115,7 +115,7 @@ class SharePartitions:
 
     def sweep(self) -> None:
         """Unload the partitions that this broker no longer leads, and those that no session uses."""
-        if self._disks.is_blocking:
+        if self.disks.is_blocking:
             return  # a log that does not respond is no reason to forget who holds its records
         used = {key for session in self.sessions.all() for key in session.partitions}
         for partition in self.loaded():
@@ -138,7 +138,7 @@ class SharePartitions:
             partition = self._loaded.get(key)
             if partition is None or partition.error is not None:
                 partition = SharePartition(key, topic_partition, source, self._services)
-                partition._disks = self._disks
+                partition.disks = self.disks
                 self._loaded[key] = partition
                 self._gauged[_tags(partition)] = partition
                 self._gauges.add(partition, *_tags(partition))

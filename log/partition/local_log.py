@@ -11,7 +11,7 @@ import os
 import shutil
 from collections.abc import Callable, Sequence
 from functools import partial
-from threading import RLock
+from threading import Lock, RLock
 from typing import TYPE_CHECKING
 
 from odradek.log._disk import watched
@@ -44,6 +44,8 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("log.local_log")
 
+_MAKING_LOCKS = Lock()
+
 
 class LogEnvironment:
     """What all logs of a broker share: time, background work, the bound on open files, and whom to tell of I/O errors.
@@ -67,7 +69,6 @@ class LogEnvironment:
         self.writes = BackgroundWrites(scheduler)
         self.bound = bound if bound is not None else OpenFileBound(DEFAULT_OPEN_FILES)
         self.on_io_error = on_io_error
-        self._making_locks = RLock()
         self.revision = object()
         """Lock-free: replaced after the settings or the topic id of a log have changed."""
         self._records_starts = False
@@ -383,7 +384,7 @@ class LocalLog:
 
     def flush(self, offset: int) -> None:
         """fsync every segment with data between the recovery point and `offset`. Raises `OSError`."""
-        with self.env._making_locks:
+        with _MAKING_LOCKS:
             lock = self._flush_lock = self._flush_lock or RLock()
         watched(_wait_for_flush, self.directory, lock)  # a producer may wait here for a background flush
         try:

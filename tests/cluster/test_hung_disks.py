@@ -35,6 +35,7 @@ from odradek.network.protocol.messages.init_producer_id import InitProducerIdReq
 from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from odradek.network.protocol.messages.leave_group import LeaveGroupRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -76,11 +77,13 @@ NEVER_STALLED = {"odradek.disk.stall.timeout.ms": "600000"}
 class Site(Cluster):
     """Broker 0 is the controller. The first log directory of `victim` is the `disk`."""
 
-    def __init__(self, directory, zookeeper, brokers, victim, directories, settings):
+    def __init__(self, directory, zookeeper, brokers, victim, directories, settings, everywhere):
         own = STALLED_SOON | settings | {"odradek.http.port": str(free_ports(1)[0])}
         super().__init__(["odradek"] * brokers, directory, zookeeper, SETTINGS | settings, {victim: own})
         self.victim = self.brokers[victim]
         self.disk = FailingDisk(self.victim.data, self.victim.environment)
+        others = [each for each in self.brokers if everywhere and each is not self.victim]
+        self.disks = [self.disk, *(FailingDisk(each.data, each.environment) for each in others)]
         if directories == 2:
             self.victim.settings["log.dirs"] += f",{self.victim.directory / 'other'}"
 
@@ -114,8 +117,8 @@ class Site(Cluster):
 def site(tmp_path, chroot):
     with contextlib.ExitStack() as stack:
 
-        def start(brokers=1, victim=0, directories=2, settings=None):
-            cluster = Site(tmp_path, chroot, brokers, victim, directories, settings or {})
+        def start(brokers=1, victim=0, directories=2, settings=None, everywhere=False):
+            cluster = Site(tmp_path, chroot, brokers, victim, directories, settings or {}, everywhere)
             stack.callback(cluster.kill)
             for group in (cluster.brokers[:1], cluster.brokers[1:]):
                 for broker in group:
@@ -214,7 +217,8 @@ def test_one_call_hangs_beside_another_directory_and_a_group(site, call):
     member.stay()
     other = cluster.connect()
     member.commit(other, slow)
-    assert committed(other) == ErrorCode.COORDINATOR_NOT_AVAILABLE  # so that its heartbeats can go on
+    # It is refused, so that its heartbeats can go on. A read delays only its reader.
+    assert committed(other) == (ErrorCode.NONE if call == "read" else ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
     cluster.disk.recover()
     if call == "write":
@@ -310,7 +314,7 @@ def test_requests_about_all_groups_keep_no_thread_behind_a_group_that_hangs(site
     broker, topic, member = cluster.victim, cluster.topic_in(1), Member(cluster)
     cluster.disk.hang()
     member.commit(cluster.connect(), topic)
-    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a held directory")
+    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a blocked directory")
     assert [each.group_id for each in wire.call(broker, ListGroupsRequest(), 4).groups] == [member.group]
     (deleted,) = wire.call(broker, DeleteGroupsRequest(groups_names=[member.group]), 2).results
     assert deleted.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
@@ -436,7 +440,7 @@ def test_the_requests_that_wait_are_bounded(site):
     slow, stuck, value = cluster.topic_in(0), cluster.connect(), bytes(1_000_000)
     cluster.disk.hang()
     send(stuck, slow)
-    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a held directory")
+    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a blocked directory")
     waiting = [cluster.connect() for _ in range(MAX_WAITING_BYTES // len(value))]
     for connection in waiting:
         send(connection, slow, value)
@@ -500,7 +504,7 @@ def test_share_consumers_do_not_queue_behind_a_read_that_hangs(site):
     assert not write(broker, slow).error_code
     cluster.disk.hang("read")
     stuck.connection.send_request(stuck.fetch_request(), 2)
-    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a held directory")
+    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a blocked directory")
     threads = cluster.threads()
     for member in others:
         assert member.fetch().error_code == ErrorCode.KAFKA_STORAGE_ERROR
@@ -518,6 +522,23 @@ def test_share_consumers_do_not_queue_behind_a_read_that_hangs(site):
     assert holder.acknowledge((0, 0, ACCEPT)) == ErrorCode.NONE
 
 
+def test_a_share_consumers_read_of_old_records_delays_no_producer(site):
+    cluster = site(directories=1, settings=NEVER_STALLED | KAFKA4)
+    broker, topic = cluster.victim, cluster.topic_in(0)
+    (member,) = share_members(cluster, topic, 1)
+    for _ in range(3):
+        assert not wire.produce(broker, topic, wire.batch([bytes(600_000)])).error_code
+    wire.pause(2.5)  # until the records are old
+    cluster.disk.hang("read")
+    assert not ranges(member.fetch())
+    cluster.wait_hanging()
+    for _ in range(4):
+        assert not write(broker, topic).error_code
+        wire.pause(0.25)
+    cluster.disk.recover()
+    assert member.acquire()[0][0] == 1
+
+
 def test_acknowledgements_keep_no_thread_behind_a_write_of_share_state_that_hangs(site):
     cluster = site(settings=NEVER_STALLED | KAFKA4 | {"share.coordinator.state.topic.num.partitions": "1"})
     broker, healthy = cluster.victim, cluster.topic_in(1)
@@ -525,7 +546,7 @@ def test_acknowledgements_keep_no_thread_behind_a_write_of_share_state_that_hang
     assert broker.replica(SHARE_TOPIC, 0).parent == broker.data
     cluster.disk.hang()
     stuck.connection.send_request(stuck.fetch_request((0, 0, ACCEPT), max_records=0), 2)
-    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a held directory")
+    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a blocked directory")
     for member in others:
         member.connection.send_request(member.fetch_request((0, 0, ACCEPT), max_records=0), 2)
     for _ in range(2):
@@ -697,6 +718,61 @@ def test_a_disk_hangs_under_load(site, calls):
         cluster.disk.recover()
         load.finish()
     load.check(read_back(cluster, topic, 8))
+
+
+def test_the_sync_of_a_rolled_segment_hangs_on_all_replicas_and_nothing_happens(site):
+    cluster = site(brokers=3, directories=1, settings=STALLED_SOON, everywhere=True)
+    broker, rolled = cluster.victim, cluster.topic_in(0, (0, 1, 2), min_isr=2, configs={"segment.bytes": "1048576"})
+    other = cluster.topic_in(0, (0, 2, 1), min_isr=3)
+    for disk in cluster.disks:
+        disk.hang("sync")
+    for _ in range(3):
+        assert not wire.produce(broker, rolled, wire.batch([bytes(400_000)])).error_code
+    eventually(lambda: all(disk.is_hanging for disk in cluster.disks), "the syncs")
+    for _ in range(2 * STALL_MS // 250):
+        assert [write(broker, topic).error_code for topic in (rolled, other)] == [ErrorCode.NONE] * 2
+        wire.pause(0.25)
+    assert [seen_partitions(broker, topic)[0] for topic in (rolled, other)] == [(0, {0, 1, 2}, {0, 1, 2})] * 2
+    assert cluster.get("/health/ready")[0] == 200
+
+
+@pytest.mark.parametrize("request_kind", ["fetch", "search"])
+def test_reads_of_old_records_hang_and_delay_only_their_readers(site, request_kind):
+    """More of them than the handler pool can have threads."""
+    cluster = site(directories=1, settings=NEVER_STALLED)
+    broker, old, other = cluster.victim, cluster.topic_in(0), cluster.topic_in(0)
+    by_time = [ListOffsetsTopic(name=old, partitions=[ListOffsetsPartition(timestamp=1)])]
+    stuck = [cluster.connect() for _ in range(MAX_SPARES + 20)]
+    cluster.disk.hang("read")
+    for connection in stuck:
+        if request_kind == "fetch":
+            connection.send_request(wire.fetch_request(old, 0), wire.FETCH_VERSION)
+        else:
+            connection.send_request(ListOffsetsRequest(replica_id=-1, topics=by_time), 5)
+    cluster.wait_hanging()
+    for _ in range(8):
+        assert [write(broker, topic).error_code for topic in (old, other)] == [ErrorCode.NONE] * 2
+        assert wire.list_offset(broker, old, -1).error_code == ErrorCode.NONE
+        wire.pause(0.25)
+    cluster.disk.recover()
+    response = stuck[0].receive_response()
+    if request_kind == "fetch":
+        assert wire.records_of(response.responses[0].partitions[0])
+    else:
+        assert response.topics[0].partitions[0].offset == 0
+
+
+@pytest.mark.parametrize("directories", [1, 2])
+def test_slow_writes_cost_no_follower_its_connection(site, directories):
+    cluster = site(brokers=3, directories=directories)
+    topic = cluster.topic_in(0, (0, 1, 2), min_isr=3)
+    producers = [cluster.connect() for _ in range(4)]
+    cluster.disk.hang("write slow")
+    for connection in producers * 5:
+        send(connection, topic, acks=-1)
+    assert sorted(outcome(connection).base_offset for connection in producers * 5) == list(range(1, 21))
+    assert "does not respond to its request" not in cluster.victim.process.log_file.read_text()
+    assert seen_partitions(cluster.victim, topic)[0] == (0, {0, 1, 2}, {0, 1, 2})
 
 
 def test_a_broker_with_a_stalled_disk_obeys_sigterm(site):

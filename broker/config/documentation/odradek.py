@@ -74,9 +74,9 @@ KEYS: dict[str, str] = {
     "in Apache Kafka.",
     "odradek.initial.features": "Features that a new cluster starts with: kafka4, tiered-storage, both or none. Has "
     "no effect on an existing cluster; use `odradek features enable` there.",
-    "odradek.disk.stall.timeout.ms": "How long a system call on a log directory may last before the directory "
-    "counts as stalled: its partitions move to other in-sync replicas, and /health/ready fails. With -1 the "
-    "directories are not watched, and one that hangs stops the broker's other work too.",
+    "odradek.disk.stall.timeout.ms": "How long a client or follower may wait for a system call on a log directory "
+    "before that counts as stalled: its partitions move to other in-sync replicas, and /health/ready fails. With -1 "
+    "the directories are not watched, and one that hangs stops the broker's other work too.",
     "odradek.stuck.thread.timeout.ms": "How long a ZooKeeper, controller or network thread may make no progress "
     "before the broker logs all stacks and fails /health/live. Waiting for an unreachable ZooKeeper does not count.",
 }

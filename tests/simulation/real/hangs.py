@@ -26,8 +26,10 @@ LONGEST_MS = 1_000
 
 
 class Hang:
-    def __init__(self, directory: str, calls: tuple[str, ...] | None, once: bool) -> None:
-        self.prefix, self.calls, self.once = directory + "/", calls, once
+    """With `delay_ms` the disk is only slow: each call takes so long."""
+
+    def __init__(self, directory: str, calls: tuple[str, ...] | None, once: bool, delay_ms: int = 0) -> None:
+        self.prefix, self.calls, self.once, self.delay_ms = directory + "/", calls, once, delay_ms
         self.has_struck = False
         self.over = threads.Event()
 
@@ -54,8 +56,8 @@ class Hangs:
             is_meant = (hang.calls is None or name in hang.calls) and not (hang.once and hang.has_struck)
             if is_meant and task.process.alive and f"{path_of_file(file)}/".startswith(hang.prefix):
                 hang.has_struck = True
-                self.counts["hung calls"] += 1
-                hang.over.wait()
+                self.counts["slow calls" if hang.delay_ms else "hung calls"] += 1
+                hang.over.wait(hang.delay_ms / 1000 or None)
         return call(file, *rest, **named)
 
     def _begin(self, _: object, rng: Random) -> bool:
@@ -63,21 +65,38 @@ class Hangs:
         healthy = [each for each in cluster.brokers.values() if is_healthy(each)]
         if not healthy:
             return False
+        if rng.random() < 0.3:
+            self._slow_down(rng)
+            return True
         broker = rng.choice(healthy)
         hang = Hang(rng.choice((broker.directory, *broker.log_dirs * 2)), rng.choice(CALLS), rng.random() < 0.3)
         duration_ms = rng.choice((400, 1_200, 3_000, 5_000))
         what = ("one call" if hang.once else "calls") + ("" if hang.calls is None else f" of {'/'.join(hang.calls)}")
         cluster.note(f"{cluster.shown(hang.prefix)}: {what} will hang for {duration_ms} ms")
-        self._hangs.append(hang)
-        broker.hangs += 1
-        cluster.runtime.after(duration_ms, partial(self._end, broker, hang))
+        self._apply(hang, [broker], duration_ms)
         return True
 
-    def _end(self, broker: SimBroker, hang: Hang) -> None:
-        self._cluster.note(f"{self._cluster.shown(hang.prefix)} responds")
-        self._hangs.remove(hang)
-        broker.hangs -= 1
-        hang.over.set()
+    def _slow_down(self, rng: Random) -> None:
+        """All brokers at once, as on shared storage."""
+        cluster, duration_ms = self._cluster, rng.choice((1_200, 3_000))
+        hang = Hang(str(cluster.directory), rng.choice(CALLS[3:6]), once=False, delay_ms=rng.choice((50, 300, 600)))
+        cluster.note(f"all disks: each {'/'.join(hang.calls)} will take {hang.delay_ms} ms for {duration_ms} ms")
+        self._apply(hang, list(cluster.brokers.values()), duration_ms)
+
+    def _apply(self, hang: Hang, brokers: list[SimBroker], duration_ms: int) -> None:
+        def end() -> None:
+            self._cluster.note(
+                "all disks are fast" if hang.delay_ms else f"{self._cluster.shown(hang.prefix)} responds"
+            )
+            self._hangs.remove(hang)
+            for broker in brokers:
+                broker.hangs -= 1
+            hang.over.set()
+
+        self._hangs.append(hang)
+        for broker in brokers:
+            broker.hangs += 1
+        self._cluster.runtime.after(duration_ms, end)
 
     def wait_over(self) -> None:
         self._cluster.runtime.run(lambda: not self._hangs, 10_000)

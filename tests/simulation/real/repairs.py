@@ -904,8 +904,8 @@ def _damage_everywhere(site, offset, numbers=BROKERS):
         raise InvariantBroken(Invariant.DURABILITY, f"offset {offset} is passed over")
 
 
-def _block(site, log):
-    site.patch(log.env.disks[log.parent_dir], "state", State(is_blocked=True))
+def _stall(site, log):
+    site.patch(log.env.disks[log.parent_dir], "state", State(is_stalled=True))
 
 
 @script
@@ -915,7 +915,7 @@ def a_leader_does_not_resign_for_a_replica_with_the_same_damage_whose_disk_hangs
     site.wait_in_sync()
     before = site.cluster.state_of(EVENTS)
     follower = next(each for each in BROKERS if each != before.leader)
-    _block(site, site.log(follower))
+    _stall(site, site.log(follower))
     for listener in site.log(before.leader).env.damage_listeners:
         listener(EVENTS)
     site.cluster.runtime.run_for(1_000)
@@ -927,7 +927,7 @@ def a_leader_does_not_resign_for_a_replica_with_the_same_damage_whose_disk_hangs
 def a_leader_does_not_resign_for_an_intact_replica_whose_disk_hangs(site):
     _begin(site, 2)
     for follower in (2, 3):
-        _block(site, site.log(follower))
+        _stall(site, site.log(follower))
     site.flip(1, EVENTS, 0)
     _scrub(site, EVENTS, 1)
     site.cluster.runtime.run_for(1_000)

@@ -1,7 +1,8 @@
 /* A disk that hangs or fails. Preloaded into a broker (LD_PRELOAD), it affects the calls on FAILING_DISK and below.
 
    A call waits while the file FAILING_DISK.hangs names its kind: write, sync, read, send, open, close, stat or name.
-   With the word "once" only the first does. A call that waits creates FAILING_DISK.hanging.
+   With the word "once" only the first does, and with "slow" each waits 300 ms.
+   A call that waits creates FAILING_DISK.hanging.
    Writes and syncs give EIO while FAILING_DISK.fails exists. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -45,7 +46,9 @@ static int path_is_refused(const char *kind, const char *path) {
     if (is_ordered(kind)) {
         int first = syscall(SYS_openat, AT_FDCWD, hanging, O_WRONLY | O_CREAT | O_EXCL, 0644);
         if (first >= 0) syscall(SYS_close, first);
-        if (first >= 0 || !is_ordered("once"))
+        if (is_ordered("slow"))
+            usleep(300000);
+        else if (first >= 0 || !is_ordered("once"))
             while (is_ordered(kind)) usleep(20000);
     }
     if (!strstr("write sync", kind) || access(fails, F_OK)) return 0;

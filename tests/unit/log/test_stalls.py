@@ -114,6 +114,18 @@ def test_only_the_directory_of_a_stuck_thread_is_blocked_and_only_during_its_cal
     assert (watch.a.lost_ms(60_000), watch.b.lost_ms(60_000)) == (800, 0)
 
 
+def test_a_threads_own_call_replaces_the_guess_of_what_it_waits_for(watch):
+    stuck = stuck_threads(watch)
+    with hanging(watch.b):
+        check(watch, 300)
+        with hanging(watch.a, is_awaited=True) as thread:
+            stuck.append(thread)
+            check(watch, 100)
+            assert (watch.a.state.is_blocked, watch.b.state.is_blocked) == (False, True)
+            check(watch, 200)
+            assert (watch.a.state.is_blocked, watch.b.state.is_blocked) == (True, False)
+
+
 def test_a_hung_read_of_old_records_blocks_nothing_and_keeps_only_followers_away(watch):
     stuck_threads(watch).append(0)
     with hanging(watch.a, is_awaited=True, name="pread") as thread:
@@ -234,6 +246,24 @@ def test_an_executor_that_is_merely_busy_gets_no_spare_threads(watch):
         for order in orders:
             order.put(False)
     assert executor.shutdown(TIMEOUT_S * 1000)
+
+
+def files_that_use(*attributes):
+    return {
+        str(path.relative_to(ROOT))
+        for folder in ("broker", "controller", "log", "network", "timer")
+        for path in Path(ROOT, folder).rglob("*.py")
+        if any(f".{each}" in path.read_text() for each in attributes)
+    }
+
+
+def test_few_files_check_a_log_directory():
+    """The bounds only shrink. Ask `Availability`, or hand the work to the `Directory`."""
+    fields = ("is_blocked", "is_stalled", "slow_ms", "waited_ms", "hung_reads", "has_failed")
+    judging = files_that_use(*(f"state.{each}" for each in fields))
+    assert len(judging) <= 8, sorted(judging)
+    asking = judging | files_that_use("responds", "is_blocking", "obstacle", "late_in(", "availability.admit(")
+    assert len(asking) <= 26, sorted(asking)
 
 
 ON_FILES = """

@@ -7,7 +7,7 @@ from odradek.timer.timing_wheel import Bucket, Entry, TimingWheel
 
 def entry(expiration_ms: int) -> Entry:
     made = Entry()
-    made._next = made._prev = None
+    made.next_link = made.prev_link = None
     made.expiration_ms = expiration_ms
     return made
 
@@ -140,7 +140,7 @@ def test_a_census_counts_what_is_in_each_bucket_up_to_a_bound() -> None:
     wheel = TimingWheel(1, 4, 0)
     for expiration in (1, 1, 1, 3, 9, 30):
         entry = Entry()
-        entry._next = entry._prev = None
+        entry.next_link = entry.prev_link = None
         entry.expiration_ms = expiration
         assert wheel.insert(entry)
     assert wheel.census(100) == [(1, 0, [0, 3, 0, 1]), (4, 0, [0, 0, 1, 0]), (16, 0, [0, 1, 0, 0])]

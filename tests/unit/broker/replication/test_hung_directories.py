@@ -119,8 +119,8 @@ def test_a_new_isr_waits_for_its_own_partition_only(broker):
     with other_directory_hangs(broker):
         with taken(partition.lock):
             answer(replace(proposal, partition_epoch=2))
-        eventually(lambda: broker.answers)
-        assert (type(partition.isr_state), partition.log.high_watermark) == (CommittedIsr, 1)
+        eventually(lambda: partition.log.high_watermark == 1)
+        assert type(partition.isr_state) is CommittedIsr
 
 
 def test_a_replica_that_leaves_the_isr_and_joins_it_learns_that_in_order(broker):

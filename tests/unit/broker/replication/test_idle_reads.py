@@ -10,7 +10,7 @@ import pytest
 
 from odradek.broker.fetching.fetch_contexts import FetchManager
 from odradek.broker.fetching.fetch_session import FetchSessionCache, PartitionKey
-from odradek.broker.replication import partition_reads
+from odradek.broker.replication import partition_reads, replica_manager
 from odradek.broker.replication.idle_reads import idle_read
 from odradek.broker.replication.results import ClientMetadata, FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.partition.fetch_data import FetchIsolation
@@ -109,7 +109,7 @@ def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
     broker = LeadingBroker(tmp_path)
     broker.lead([1, 2])
     broker.manager.fetch_messages(params(), [(TP, wanted(0))], lambda results: None)
-    read = broker.manager.read_from_log
+    read = replica_manager.read_entries
 
     def read_then_append(*given: Any) -> Results:
         results = read(*given)
@@ -117,7 +117,7 @@ def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
         broker.append()
         return results
 
-    monkeypatch.setattr(broker.manager, "read_from_log", read_then_append)
+    monkeypatch.setattr(replica_manager, "read_entries", read_then_append)
     answers: list[Results] = []
     broker.manager.fetch_messages(params(500), [(TP, wanted(0))], answers.append)
     ((_, result),) = answers[0]

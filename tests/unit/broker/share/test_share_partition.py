@@ -65,14 +65,14 @@ def test_the_acknowledgements_of_a_turn_share_a_write():
 def test_while_a_directory_is_held_a_new_member_has_the_state_read_later_and_nothing_is_unloaded(monkeypatch):
     leader, member = holding(3)
     with monkeypatch.context() as patch:
-        patch.setattr(leader.partitions._disks, "is_blocking", True)
+        patch.setattr(leader.partitions.disks, "is_blocking", True)
         patch.setattr(leader.log, "is_leader", False)  # its calls fail
         late = leader.join("late")
         leader.partitions.sweep()
     assert leader.acknowledge(member, (0, 2, ACCEPT)) == [E.NONE]
     leader.store.is_holding = True
     with monkeypatch.context() as patch:
-        patch.setattr(leader.partitions._disks, "is_blocking", True)
+        patch.setattr(leader.partitions.disks, "is_blocking", True)
         leader.join("later")
     leader.append(1)
     assert leader.fetch(late) == []
