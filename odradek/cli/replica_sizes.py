@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Any
 
 import click
 
@@ -21,6 +22,10 @@ Sizes = dict[TopicPartition, int]
 def sizes_on(client: ClusterClient, broker_id: int, partitions: Iterable[TopicPartition] | None = None) -> Sizes:
     """Bytes of the replicas on a broker, all or only these. Replicas on their way between two directories of the
     broker do not count twice; a directory that failed counts nothing. Raises ApiError and ConnectionFailed."""
+    return _sizes(_directories(client, broker_id, partitions))
+
+
+def _directories(client: ClusterClient, broker_id: int, partitions: Iterable[TopicPartition] | None) -> list[Any]:
     topics = None
     if partitions is not None:
         topics = [
@@ -29,9 +34,13 @@ def sizes_on(client: ClusterClient, broker_id: int, partitions: Iterable[TopicPa
     response = client.call_broker(broker_id, DescribeLogDirsRequest(topics=topics), _TIMEOUT_MS)
     if response.error_code:
         raise ApiError(ErrorCode.of(response.error_code), f"cannot describe the log directories of broker {broker_id}")
+    return list(response.results)
+
+
+def _sizes(directories: list[Any]) -> Sizes:
     return {
         TopicPartition(topic.name, each.partition_index): each.partition_size
-        for result in response.results
+        for result in directories
         if not result.error_code
         for topic in result.topics
         for each in topic.partitions
@@ -44,7 +53,10 @@ def all_sizes(client: ClusterClient) -> dict[int, Sizes | None]:
     found: dict[int, Sizes | None] = {}
     for broker_id in sorted(client.brokers()):
         try:
-            found[broker_id] = sizes_on(client, broker_id)
+            directories = _directories(client, broker_id, None)
+            found[broker_id] = _sizes(directories)
+            if any(each.error_code for each in directories):
+                click.echo(f"the sizes of broker {broker_id} leave out an offline log directory", err=True)
         except (ApiError, ConnectionFailed) as error:
             click.echo(f"cannot read the replica sizes of broker {broker_id}: {error}", err=True)
             found[broker_id] = None

@@ -276,7 +276,7 @@ def test_a_topics_consumers_with_their_lag(visit: Visit, cluster: Cluster, parti
         page.reload()
         assert rows(page, "Consumers") == [
             [f"{HARM}{partitions}", "○Empty", "0", f"2 of {partitions}", "8"],
-            [f"new-{partitions}", "●Stable", "1", f"0 of {partitions}", "\u2013"],
+            [f"new-{partitions}", "●Stable", "1", f"0 of {partitions}", "20"],
         ]
     finally:
         member.close()

@@ -130,7 +130,7 @@ class TestDigits:
         """A cluster does not reach such producer ids, so the test serves the responses."""
         page = visit.page
         group = {"type": "classic", "state": "Empty", "members": [], "coordinator": 0, "strategy": "-"}
-        offsets = [["t", 0, BIG, BIG + 1, None], ["t", 1, 0, BIG, None]]
+        offsets = [["t", 0, BIG, BIG + 1, None, 1], ["t", 1, 0, BIG, None, BIG]]
         for name, body in {
             "transactions": {"transactions": [["id", BIG, "Empty", 0]], "silent": {}},
             "group?*": {**group, "offsets": offsets},

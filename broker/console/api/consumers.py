@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from odradek.broker.console.api.groups import _lacks_a_lag
+from odradek.broker.console.api.groups import _Extent, _lacks_a_lag, _total
 from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import LATEST, ask_each, offsets
+from odradek.broker.console.api.reading import ask_each
 from odradek.broker.console.api.topics import visible_topic
 from odradek.client.group_view import SHARE, views_at
 from odradek.client.share_offsets import GroupProgress, progress_at, start_offsets, total_lag
@@ -47,7 +47,7 @@ class _Consumer:
 
 
 def consumers(client: ClusterClient, question: Question) -> Any:
-    """Each group with its state, its members on this topic, and its lag in the partitions where it has committed."""
+    """Each group with its state, its members on this topic, and its lag in it."""
     seen, topic = visible_topic(client, question.text("topic"))
     listings, silent = ask_each(client, seen.brokers, ListGroupsRequest())
     found: dict[str, _Consumer] = {}
@@ -65,12 +65,11 @@ def consumers(client: ClusterClient, question: Question) -> Any:
         except (ConnectionFailed, ApiError, UnsupportedVersion) as error:
             silent[broker_id] = str(error)
     # After the commits, so that no end offset is older than a committed one.
-    partitions = [TopicPartition(topic.name, number) for number in topic.partitions]
-    ends = {tp.partition: end for tp, end in offsets(client, seen, partitions, LATEST).items()}
+    extent = _Extent(client, {topic.name})
     return {
-        "consumers": [_row(each, ends) for _, each in sorted(found.items())],
-        "partitions": len(partitions),
-        "without_end": len(partitions) - len(ends),
+        "consumers": [_row(each, topic.name, extent) for _, each in sorted(found.items())],
+        "partitions": len(extent.partitions),
+        "without_end": len(extent.partitions) - len(extent.ends),
         "silent": silent,
         "left_out": left_out,
     }
@@ -119,12 +118,13 @@ def _committed(
     return found
 
 
-def _row(consumer: _Consumer, ends: dict[int, int]) -> dict[str, Any]:
+def _row(consumer: _Consumer, topic: str, extent: _Extent) -> dict[str, Any]:
     row = {"id": consumer.id, "state": consumer.state, "members": consumer.members}
     progress = consumer.progress
     if progress is not None:
         row |= {"partial": True} if _lacks_a_lag(progress) else {}
         return row | {"share": True, "partitions": len(start_offsets(progress)), "lag": total_lag(progress)}
-    lags = [max(0, ends[number] - offset) for number, offset in consumer.committed.items() if number in ends]
-    row |= {"partial": True} if len(lags) < len(consumer.committed) else {}
-    return row | {"partitions": len(consumer.committed), "lag": sum(lags) if lags else None}
+    committed = {TopicPartition(topic, number): offset for number, offset in consumer.committed.items()}
+    lags = extent.lags(committed, {topic}).values()
+    row |= {"partial": True} if None in lags else {}
+    return row | {"partitions": len(committed), "lag": _total(lags)}

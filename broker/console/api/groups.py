@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
 from http import HTTPStatus
 from typing import Any
 
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import LATEST, ask_each, offsets
+from odradek.broker.console.api.reading import EARLIEST, LATEST, ask_each, offsets
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import committed_offsets
 from odradek.client.group_view import GroupView, view
@@ -42,6 +43,7 @@ def lags(client: ClusterClient, question: Question) -> Any:
     shares = set(question.texts("share", LAGS_AT_ONCE))
     found: dict[str, list[int | None] | None] = dict.fromkeys(names)
     committed: dict[str, dict[TopicPartition, int]] = {}
+    topics: dict[str, set[str]] = {}
     partial = []
     for name in names:
         try:
@@ -51,13 +53,17 @@ def lags(client: ClusterClient, question: Question) -> Any:
                 partial += [name] if _lacks_a_lag(progress) else []
             else:
                 committed[name] = committed_offsets(client, name)
+                topics[name] = _topics_read(view(client, name), committed[name])
         except AuthenticationFailed:
             raise
         except (CommandError, ConnectionFailed, ApiError):
             continue
-    ends = _ends(client, {tp for each in committed.values() for tp in each})
-    partial += [name for name, each in committed.items() if not each.keys() <= ends.keys()]
-    return {"lags": found | {name: _lag(each, ends) for name, each in committed.items()}, "partial": partial}
+    extent = _Extent(client, set().union(*topics.values()))
+    for name, read in topics.items():
+        behind = extent.lags(committed[name], read).values()
+        found[name] = [_total(behind), len(behind)]
+        partial += [name] if None in behind else []
+    return {"lags": found, "partial": partial}
 
 
 def _lacks_a_lag(progress: GroupProgress) -> bool:
@@ -77,13 +83,15 @@ def group(client: ClusterClient, question: Question) -> Any:
     if not found.exists and not committed:
         raise Problem(HTTPStatus.NOT_FOUND, "group", "There is no such group.")
     owners = {tp: member.member_id for member in found.members for tp in member.partitions}
-    everything = sorted({*committed, *progress, *owners})
+    topics = _topics_read(found, [*committed, *progress])
+    extent = _Extent(client, topics)
+    behind = {} if found.is_share else extent.lags(committed, topics)
+    everything = sorted({*behind, *progress, *owners})
     shown = everything[:_ASSIGNED_AT_MOST]
-    ends = _ends(client, set(shown))
     if found.is_share:
-        rows = _share_rows(found, shown, progress, ends)
+        rows = _share_rows(found, shown, progress, extent.ends)
     else:
-        rows = [[tp.topic, tp.partition, committed.get(tp), ends.get(tp), owners.get(tp)] for tp in shown]
+        rows = [[*tp, committed.get(tp), extent.ends.get(tp), owners.get(tp), behind.get(tp)] for tp in shown]
     return {
         "id": name,
         "type": found.group_type,
@@ -118,13 +126,37 @@ def _share_rows(
     return rows
 
 
-def _ends(client: ClusterClient, partitions: set[TopicPartition]) -> dict[TopicPartition, int]:
-    if not partitions:
-        return {}
-    seen = client.metadata(sorted({tp.topic for tp in partitions}))
-    return offsets(client, seen, partitions, LATEST)
+class _Extent:
+    """The partitions of some topics, with the first and end offsets of those whose leaders respond."""
+
+    def __init__(self, client: ClusterClient, topics: set[str]) -> None:
+        self.partitions: list[TopicPartition] = []
+        self.firsts: dict[TopicPartition, int] = {}
+        self.ends: dict[TopicPartition, int] = {}
+        if topics:
+            seen = client.metadata(sorted(topics))
+            self.partitions = [
+                TopicPartition(name, number)
+                for name in topics & seen.topics.keys()
+                for number in seen.topics[name].partitions
+            ]
+            self.firsts, self.ends = (offsets(client, seen, self.partitions, mark) for mark in (EARLIEST, LATEST))
+
+    def lags(self, committed: Mapping[TopicPartition, int], topics: set[str]) -> dict[TopicPartition, int | None]:
+        """The unread records of each partition of these topics: all without a commit, and none that are deleted."""
+        found: dict[TopicPartition, int | None] = dict.fromkeys(committed)
+        for tp in self.partitions:
+            if tp.topic in topics:
+                is_known = tp in self.firsts and tp in self.ends
+                found[tp] = max(0, self.ends[tp] - max(self.firsts[tp], committed.get(tp, 0))) if is_known else None
+        return found
 
 
-def _lag(committed: dict[TopicPartition, int], ends: dict[TopicPartition, int]) -> list[int | None]:
-    behind = [max(0, ends[tp] - offset) for tp, offset in committed.items() if tp in ends]
-    return [sum(behind) if behind or not committed else None, len(committed)]
+def _topics_read(found: GroupView, committed: Iterable[TopicPartition]) -> set[str]:
+    return {tp.topic for tp in (*committed, *(tp for member in found.members for tp in member.partitions))}
+
+
+def _total(lags: Collection[int | None]) -> int | None:
+    """None if no partition's lag is known."""
+    known = [each for each in lags if each is not None]
+    return sum(known) if known or not lags else None

@@ -2,7 +2,7 @@
 
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
-import { largest, minus, total } from "../lib/exact.js";
+import { largest, total } from "../lib/exact.js";
 import { atLeast, brokerName, count, NONE, plural } from "../lib/format.js";
 import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
@@ -22,9 +22,7 @@ const CONSUMER = {
   readers: { key: "owner", label: "Consumer", width: "minmax(0, 1.2fr)", phone: false, cell: (row) => row.owner ?? h("span", { class: "faint" }, "unassigned") },
   rows(group) {
     const names = new Map(group.members.map((member) => [member.id, member.client]));
-    return group.offsets.map(([topic, partition, offset, end, owner]) => ({
-      topic, partition, offset, end, owner: names.get(owner) ?? owner, lag: offset === null || end === null ? null : largest([0, minus(end, offset)]),
-    }));
+    return group.offsets.map(([topic, partition, offset, end, owner, lag]) => ({ topic, partition, offset, end, owner: names.get(owner) ?? owner, lag }));
   },
 };
 const SHARE = {
@@ -111,12 +109,14 @@ export async function show({ page, life, args, facts }) {
     const rows = kind.rows(latest);
     const failed = rows.filter((row) => row.error);
     const known = rows.filter((row) => row.lag !== null);
-    const isPartial = Boolean(latest.left_out) || rows.some((row) => row.lag === null && row.offset !== null) || failed.length > 0;
+    const uncommitted = known.filter((row) => row.offset === null && row.lag > 0).length;
+    const isPartial = Boolean(latest.left_out) || known.length < rows.length || failed.length > 0;
     const worst = largest([0, ...known.map((row) => row.lag)]);
     const strategy = latest.strategy === "-" ? null : latest.strategy || null;
     replace(sub, groupState(latest.state));
     notices.show([
       latest.left_out ? ["warn", `Not shown: ${plural(latest.left_out, "more partition")}.`] : null,
+      uncommitted ? ["warn", `Without a commit: ${plural(uncommitted, "partition")}. All their records count as lag.`] : null,
       failed.length ? ["warn", `The lag leaves out ${plural(failed.length, "partition")}: ${failed[0].error}`] : null,
     ]);
     replace(numbers, stats([

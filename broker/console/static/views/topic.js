@@ -80,7 +80,7 @@ export async function show({ page, life, args, facts }) {
     notices.show([...notices.waits(latest.waits), notices.silent(latest.silent, "sizes and lags")]);
     replace(numbers, stats([
       ["Partitions", count(partitions.length), plural(Math.max(0, ...partitions.map((row) => row.replicas.length)), "replica") + " each"],
-      ["Offsets held", known.length ? count(total(known.map((row) => minus(row.end, row.first)))) : NONE, known.length < partitions.length ? `of ${plural(known.length, "partition")}` : "from first to end"],
+      ["Offsets held", known.length ? atLeast(count(total(known.map((row) => minus(row.end, row.first)))), known.length < partitions.length) : NONE, known.length < partitions.length ? `of ${plural(known.length, "partition")}` : "from first to end"],
       [isTiered ? "Local size" : "Size", isSized ? sum(sizeOf) : NONE, isSized ? "of one replica" : "needs Describe on the cluster"],
       isTiered && ["Remote size", sized.length ? sum((row) => row.remote_size) : NONE, sized.length < partitions.length ? `of ${plural(sized.length, "partition")}` : "in the store"],
       isTiered && ["Upload lag", sum((row) => row.upload_lag), "in closed segments"],
