@@ -60,6 +60,8 @@ nav:
       - Python: start/python.md
       - Command line: start/command-line.md
       - pytest: start/pytest.md
+      - Switching a test suite: start/switching.md
+      - Finding bugs with chaos: start/chaos.md
       - Testing error handling: start/faults.md
       - Schemas: start/schemas.md
       - A work queue: start/work-queue.md
@@ -151,7 +153,9 @@ nav:
       - Schema registry API: reference/registry.md
       - Kafka APIs: reference/apis.md
       - Python API: reference/python.md
-      - Moving from testcontainers: reference/testcontainers.md
+      - pytest plugin: reference/pytest.md
+      - Faults and events: reference/faults.md
+      - Differences from testcontainers: reference/testcontainers.md
       - Changelog: reference/changelog.md
   - Performance:
       - Results: performance/README.md

@@ -366,6 +366,10 @@ class BrokerServer:
         """For the console. Only the brokers of development clusters have any."""
         return None
 
+    def _fault_changes(self) -> dict[str, Callable[..., object]]:
+        """Likewise: the console's changes of faults, by name."""
+        return {}
+
     def bound_port(self, listener: str) -> int:
         return self.socket_server.bound_port(listener)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import heapq
 import itertools
 from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
 from typing import TypeVar
 
 from odradek._values import Record
@@ -37,14 +38,13 @@ _BATCH_BYTES = 64 * 1024
 _RECORD_OVERHEAD = 16
 
 
-class Exchange:
-    """One `produce` or `consume` of a topic, with a client of its own. Both raise ClusterError."""
+class TimedCall:
+    """One call of a `Cluster`, with a client of its own and a deadline."""
 
-    def __init__(self, settings: Mapping[str, str], topic: str, timeout_s: float) -> None:
-        if not isinstance(topic, str):
-            raise TypeError(f"the topic must be a str, not {type(topic).__name__}")
+    def __init__(self, settings: Mapping[str, str], timeout_s: float) -> None:
+        if not isinstance(timeout_s, int | float):
+            raise TypeError(f"timeout must be a number of seconds, not {type(timeout_s).__name__}")
         self._clock = UnfrozenClock()
-        self._topic = topic
         self._timeout_s = timeout_s
         timeout_ms = int(min(timeout_s, 1e9) * 1000)
         self._deadline_ms = self._clock.monotonic_ms() + timeout_ms
@@ -59,13 +59,31 @@ class Exchange:
             wrap=client_security(settings, self._clock),
         )
 
+    def _left_ms(self) -> int:
+        return max(0, self._deadline_ms - self._clock.monotonic_ms())
+
+
+class Exchange(TimedCall):
+    """One `produce` or `consume` of a topic. Both raise ClusterError."""
+
+    def __init__(self, settings: Mapping[str, str], topic: str, timeout_s: float) -> None:
+        if not isinstance(topic, str):
+            raise TypeError(f"the topic must be a str, not {type(topic).__name__}")
+        super().__init__(settings, timeout_s)
+        self._topic = topic
+
     def produce(
-        self, values: Sequence[object], key: object, headers: Sequence[tuple[str, object]], partition: int | None
+        self,
+        values: Sequence[object],
+        key: object,
+        headers: Sequence[tuple[str, object]],
+        partition: int | None,
+        timestamp: object,
     ) -> list[Record]:
         """Store the values in one partition, in order and once each."""
         encoded_key = _encoded(key, "the key")
         encoded_headers = tuple((name, _encoded(value, f"header {name}")) for name, value in headers)
-        now = self._clock.wall_ms()
+        now = self._clock.wall_ms() if timestamp is None else _milliseconds(timestamp)
         records = [Record(_encoded(each, "a value"), encoded_key, encoded_headers, 0, 0, now) for each in values]
         offsets: list[int] = []
         settings = ProducerSettings(
@@ -145,9 +163,6 @@ class Exchange:
     def _timeout(self, state: str) -> ClusterTimeoutError:
         return ClusterTimeoutError(f"topic {self._topic}: timed out after {self._timeout_s:g} s: {state}")
 
-    def _left_ms(self) -> int:
-        return max(0, self._deadline_ms - self._clock.monotonic_ms())
-
 
 class _Reading:
     """The committed records of a topic that have been read so far, at most `limit` of each partition."""
@@ -202,18 +217,25 @@ class _Reading:
 
     def _offsets(self, timestamp: int, isolation_level: int = _READ_COMMITTED) -> dict[TopicPartition, int]:
         assert self._metadata is not None
-        found, failures = find_offsets(
-            self._client,
-            self._client.clock,
-            {TopicPartition(self._topic, number): timestamp for number in self._metadata.partitions},
-            isolation_level,
-            should_retry=lambda failure, retries, elapsed_ms: False,
-            topics={self._topic: self._metadata},
-            timeout_ms=self._client.request_timeout_ms,
-        )
-        if failures:
-            raise next(iter(failures.values()))
-        return found
+        return offsets_of(self._client, self._metadata, timestamp, isolation_level)
+
+
+def offsets_of(
+    client: ClusterClient, topic: TopicMetadata, timestamp: int, isolation_level: int
+) -> dict[TopicPartition, int]:
+    """Those of all partitions, without retries. Raises OSError and ApiError."""
+    found, failures = find_offsets(
+        client,
+        client.clock,
+        {TopicPartition(topic.name, number): timestamp for number in topic.partitions},
+        isolation_level,
+        should_retry=lambda failure, retries, elapsed_ms: False,
+        topics={topic.name: topic},
+        timeout_ms=client.request_timeout_ms,
+    )
+    if failures:
+        raise next(iter(failures.values()))
+    return found
 
 
 def _encoded(value: object, subject: str) -> bytes | None:
@@ -224,6 +246,15 @@ def _encoded(value: object, subject: str) -> bytes | None:
     if value is None:
         return None
     raise TypeError(f"{subject} must be bytes, str or None, not {type(value).__name__}")
+
+
+def _milliseconds(timestamp: object) -> int:
+    found = round(timestamp.timestamp() * 1000) if isinstance(timestamp, datetime) else timestamp
+    if type(found) is not int:
+        raise TypeError(f"timestamp must be a datetime or an int of milliseconds, not {type(timestamp).__name__}")
+    if not 0 <= found < 2**63:
+        raise ValueError(f"timestamp must be from 0 to 2**63 - 1 milliseconds since the epoch, not {found}")
+    return found
 
 
 def _batches(records: Sequence[Record]) -> list[Batch]:

@@ -7,18 +7,21 @@ import itertools
 import os
 import warnings
 from collections.abc import Callable, Iterable, Mapping
+from datetime import datetime
 from functools import partial
 from math import isfinite
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
+from odradek import _started
 from odradek._fault import Fault
 from odradek._values import Record, SchemaRegistry, config_of
 from odradek.errors import ClusterConfigWarning, ClusterError, InvalidFaultError
 from odradek.supervisor import Connection, SupervisorProcess
 
 if TYPE_CHECKING:
+    from odradek._groups import GroupWatch
     from odradek._records import Exchange
 
 __all__ = ["Cluster", "ClusterError", "Fault", "Record", "SchemaRegistry"]
@@ -27,7 +30,7 @@ __all__ = ["Cluster", "ClusterError", "Fault", "Record", "SchemaRegistry"]
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _FAULT_TYPES = {
     "delay": "a number of seconds",
-    **dict.fromkeys(("times", "partition", "broker"), "an integer"),
+    **dict.fromkeys(("times", "after", "partition", "broker"), "an integer"),
     **dict.fromkeys(("disconnect", "applied"), "True or False"),
 }
 _FAULT_NUMBERS = itertools.count(1)
@@ -119,6 +122,7 @@ class Cluster:
             self._warn(self._description["warnings"])
             if self._wants_registry:
                 self.start_schema_registry()
+            _started.add(self._ask)
         except BaseException:
             self.stop()
             raise
@@ -130,6 +134,7 @@ class Cluster:
 
     def stop(self) -> None:
         """Shut down all processes and wait for them. Does nothing if none is running."""
+        _started.remove(self._ask)
         process, connection = self._process, self._connection
         self._process = self._connection = self._registry = None
         if process is not None:
@@ -262,18 +267,19 @@ class Cluster:
         key: bytes | str | None = None,
         headers: Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]] = (),
         partition: int | None = None,
+        timestamp: int | datetime | None = None,
         timeout: float = 30,
     ) -> list[Record]:
-        """Store one record for each value with acks=all, and return them with their offsets and send time.
+        """Store one record for each value with acks=all, and return them with their offsets and timestamps.
 
         Text is encoded as UTF-8. All go to one partition: ``partition``, else the Java client's choice for ``key``,
-        else 0. A missing topic is created, as for any producer. After ``timeout`` seconds, it raises
-        `odradek.errors.ClusterTimeoutError`.
+        else 0. A missing topic is created, as for any producer. ``timestamp`` is a `datetime` or milliseconds since
+        the epoch (default: now). After ``timeout`` seconds, it raises `odradek.errors.ClusterTimeoutError`.
         """
         if not values:
             raise TypeError("produce needs at least one value")
         pairs = list(headers.items() if isinstance(headers, Mapping) else headers)
-        return self._exchange(topic, timeout).produce(values, key, pairs, partition)
+        return self._exchange(topic, timeout).produce(values, key, pairs, partition, timestamp)
 
     def consume(self, topic: str, count: int | None = None, *, timeout: float = 30) -> list[Record]:
         """Wait for the first ``count`` records of a topic, or without ``count`` return all that it holds now.
@@ -288,6 +294,51 @@ class Cluster:
             raise ValueError(f"count must be at least 1, not {count}; omit it to get the records that are stored now")
         return self._exchange(topic, timeout).consume(count)
 
+    def committed(self, group: str, topic: str) -> dict[int, int]:
+        """The offsets that a group has committed in a topic, by partition. For a share group, its start offsets."""
+        return self._group(group, 30).committed(topic)
+
+    def wait_for_assignment(self, group: str, members: int = 1, *, timeout: float = 30) -> None:
+        """Wait until a group has at least ``members`` members, its rebalance is over, and they read their partitions.
+
+        The consumers must poll meanwhile, in another thread or process. After ``timeout`` seconds, it raises
+        `odradek.errors.ClusterTimeoutError` with the state of the group.
+        """
+        if type(members) is not int or members < 1:
+            raise ValueError(f"members must be a positive integer, not {members!r}")
+        self._group(group, timeout).wait_for_assignment(members, self._fetch_counter)
+
+    def wait_for_commit(self, group: str, topic: str, *, timeout: float = 30) -> None:
+        """Wait until a group has committed, or a share group has finished, every record of a topic.
+
+        Transaction markers and aborted records need no commit. After ``timeout`` seconds, it raises
+        `odradek.errors.ClusterTimeoutError` with the partitions that are behind.
+        """
+        self._group(group, timeout).wait_for_commit(topic)
+
+    def compact(self, topic: str) -> None:
+        """Compact all records of a topic now, also those of its active segments.
+
+        Records within `min.compaction.lag.ms` or behind an open transaction are left. As in Kafka, a tombstone outlasts
+        its first compaction by `delete.retention.ms`. One in the last batch of a partition stays.
+        """
+        self._ask("compact", arguments=[topic])
+
+    def apply_retention(self, topic: str) -> None:
+        """Delete each partition's records up to the first that is younger than `retention.ms`, and the segments beyond
+        `retention.bytes`."""
+        self._ask("apply_retention", arguments=[topic])
+
+    def _group(self, group: str, timeout: float) -> GroupWatch:
+        from odradek._groups import GroupWatch
+
+        return GroupWatch(self._known("own_client"), group, timeout)
+
+    def _fetch_counter(self, topic: str, partition: int, client_id: str) -> Fault:
+        """A fault that only counts the next fetch."""
+        rule = {"api": "Fetch", "delay": 0.001, "topic": topic, "partition": partition, "client_id": client_id or None}
+        return self._add_fault(rule, lambda _: None)
+
     def reset(self) -> None:
         """Remove all topics except Kafka's internal ones, and all groups, quotas, ACLs and schemas.
 
@@ -301,8 +352,6 @@ class Cluster:
     def _exchange(self, topic: str, timeout: float) -> Exchange:
         from odradek._records import Exchange
 
-        if not isinstance(timeout, int | float):
-            raise TypeError(f"timeout must be a number of seconds, not {type(timeout).__name__}")
         return Exchange(self._known("own_client"), topic, timeout)
 
     def kill(self, broker: int) -> None:
@@ -347,8 +396,8 @@ class Cluster:
         return int(self._ask("coordinator", arguments=[group]))
 
     def rebalance(self, group: str) -> None:
-        """Start a rebalance, of which the members learn with their next heartbeat. In a share group or a group of
-        the consumer protocol, they lose their partitions and join again."""
+        """Start a rebalance, of which the members learn with their next heartbeat. Their partitions are revoked, and
+        members with equal subscriptions get each other's. The members of a share group are removed and join again."""
         self._ask("rebalance", arguments=[group])
 
     def fence(self, transactional_id: str) -> None:
@@ -364,6 +413,7 @@ class Cluster:
         disconnect: bool = False,
         applied: bool = False,
         times: int | None = 1,
+        after: int = 0,
         topic: str | None = None,
         partition: int | None = None,
         group: str | None = None,
@@ -374,8 +424,10 @@ class Cluster:
         """Make the next ``times`` requests of an API, such as "Produce", fail; with None, all until it is removed.
 
         ``error`` is a Kafka error's name or code, ``delay`` is in seconds, and ``disconnect`` closes the connection.
-        With ``applied``, the request is carried out and only its response fails. The other arguments select requests
-        and their parts. A fault that cannot fire raises `odradek.errors.InvalidFaultError`.
+        With ``applied``, the request is carried out and only its response fails. ``after`` lets so many matching
+        requests pass first. The other arguments select requests and their parts. The API "SchemaRegistry" stands for
+        the registry's requests, and takes an HTTP status as ``error``.
+        A fault that cannot fire raises `odradek.errors.InvalidFaultError`.
         """
         rule = {
             "api": api,
@@ -384,15 +436,19 @@ class Cluster:
             "disconnect": disconnect,
             "applied": applied,
             "times": times,
+            "after": after,
         }
         rule |= {"topic": topic, "partition": partition, "group": group, "transactional_id": transactional_id}
         rule |= {"client_id": client_id, "broker": broker}
         for name, value in rule.items():
             if not isinstance(value, str | int | float | None) or (isinstance(value, float) and not isfinite(value)):
                 raise InvalidFaultError(f"{name} must be {_FAULT_TYPES.get(name, 'a string')}, not {value!r}")
-        added: dict[str, Any] = {"id": os.getpid() * 10**9 + next(_FAULT_NUMBERS), "text": api}
+        return self._add_fault(rule, self._on_change)
+
+    def _add_fault(self, rule: dict[str, Any], on_add: Callable[[Fault], None]) -> Fault:
+        added: dict[str, Any] = {"id": os.getpid() * 10**9 + next(_FAULT_NUMBERS), "text": rule["api"]}
         fault = Fault(self._ask, added)
-        self._on_change(fault)  # first, because an interrupted call is still carried out
+        on_add(fault)  # first, because an interrupted call is still carried out
         try:
             added |= self._ask("inject", rule=rule | {"id": added["id"]})
         except ClusterError:

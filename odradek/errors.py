@@ -10,7 +10,7 @@ class ClusterError(Exception):
 
 
 class ClusterTimeoutError(ClusterError, TimeoutError):
-    """`produce`, `consume` or `Fault.wait` did not finish in time; the message says how far it got."""
+    """`produce`, `consume` or a wait did not finish in time; the message says how far it got."""
 
 
 class InvalidFaultError(ClusterError, ValueError):

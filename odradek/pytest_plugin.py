@@ -50,7 +50,6 @@ _USERS: pytest.StashKey[_FixtureUsers] = pytest.StashKey()
 # What the markers of the current test asked for when its setup began.
 _CHOICE: pytest.StashKey[Settings | str] = pytest.StashKey()
 _CHANGES: pytest.StashKey[_Changes] = pytest.StashKey()
-_DRAWN: pytest.StashKey[list[Fault]] = pytest.StashKey()
 _FAULTS_BEFORE_CALL: pytest.StashKey[list[Fault]] = pytest.StashKey()
 
 
@@ -172,6 +171,10 @@ def pytest_configure(config: pytest.Config) -> None:
     config.stash[_CHANGES] = _Changes()
     if (workers := _option(config, "kafka_workers")) not in ("shared", "separate"):
         raise pytest.UsageError(f"kafka_workers must be shared or separate, not {workers!r}")
+    if seed := _option(config, "kafka_chaos"):
+        from odradek._pytest_chaos import Chaos
+
+        config.pluginmanager.register(Chaos(seed))
 
 
 # ---------------------------------------------------------------------- markers
@@ -209,8 +212,6 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     if is_for_kafka and item.config.stash.get(_CHOICE, choice) != choice:
         pytest.fail("@pytest.mark.kafka was added during the test's setup, which is too late", pytrace=False)
     item.stash[_FAULTS_BEFORE_CALL] = item.config.stash[_CHANGES].faults
-    if seed := _option(item.config, "kafka_chaos"):
-        _draw_faults(item, seed)
 
 
 def _select(item: pytest.Item) -> None:
@@ -391,34 +392,15 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
         item.addfinalizer(changes.undo)
 
 
-def pytest_report_header(config: pytest.Config) -> list[str]:
-    return [f"kafka chaos: seed {seed}"] if (seed := _option(config, "kafka_chaos")) else []
-
-
-def _draw_faults(item: pytest.Item, seed: str) -> None:
-    """A test gets the same faults whichever others run."""
-    from odradek.cluster import Fault
-
-    drawn = item.stash[_DRAWN] = []
-    for cluster, _ in item.config.stash[_CLUSTERS].values():
-        for rule in cluster._ask("chaos", seed=f"{seed} {item.nodeid}") if _is_running(cluster) else ():
-            drawn.append(Fault(cluster._ask, rule))
-            cluster._on_change(drawn[-1])
-
-
 def _report_faults(item: pytest.Item, report: pytest.TestReport) -> None:
-    """Fail a test with a fault of its own that never fired, and list the drawn ones that did."""
+    """Fail a test with a fault of its own that never fired."""
     from odradek.errors import ClusterError
 
-    drawn, before = item.stash.get(_DRAWN, []), item.stash.get(_FAULTS_BEFORE_CALL, [])
+    before = item.stash.get(_FAULTS_BEFORE_CALL, [])
     with contextlib.suppress(ClusterError):  # a cluster that has failed says so in the teardown
-        own = [each for each in item.config.stash[_CHANGES].faults if each not in drawn + before]
+        own = [each for each in item.config.stash[_CHANGES].faults if each not in before]
         if report.passed and (idle := [each._never_fired() for each in own if not each.hits]):
             report.outcome, report.longrepr = "failed", "\n".join(idle)
-        if report.failed and drawn:
-            fired = [f"{each!r}: hit {each.hits}" for each in drawn if each.hits]
-            title = f"faults of --kafka-chaos={_option(item.config, 'kafka_chaos')} that fired"
-            report.sections.append((title, "\n".join(fired) or "none"))
 
 
 # ---------------------------------------------------------------------- reports

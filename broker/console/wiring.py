@@ -45,6 +45,8 @@ class Parts(Protocol):
 
     def _active_faults(self) -> list[str] | None: ...
 
+    def _fault_changes(self) -> dict[str, Reader]: ...
+
 
 def make_console(parts: Parts) -> Console:
     """The broker need not serve yet. Raises `ConfigError` for keys that make no sense."""
@@ -83,6 +85,7 @@ def make_console(parts: Parts) -> Console:
     posts: dict[str, Reader] = {"records": browser.browse, "export-records": originals.export}
     if writes:
         posts |= {**CHANGES, "produce-record": producer.produce, "resend-record": originals.resend}
+        posts |= parts._fault_changes()
     console = Console(
         Doorkeeper(config.get_str("odradek.console.access"), hosts),
         Clients(config, context.clock, parts.client_endpoints),

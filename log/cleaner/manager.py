@@ -59,6 +59,8 @@ class CleanerManager:
         self._checkpoints: dict[str, OffsetCheckpoint] = {}
         self._position_locks: dict[str, threading.RLock] = {}
         self.facts = SelectionFacts(last_run_ms=clock.wall_ms())
+        self.requested: set[TopicPartition] = set()
+        """Due whatever their dirty ratio, until they have been cleaned. Lock-free: single changes."""
 
     # ---- positions
 
@@ -276,7 +278,7 @@ class CleanerManager:
             target = log_to_clean(log, offsets, now)
             self.facts.max_dirty_ratio = max(self.facts.max_dirty_ratio, target.dirty_ratio)
             self.facts.max_compaction_delay_ms = max(self.facts.max_compaction_delay_ms, target.compaction_delay_ms)
-            found = target if is_candidate(target) else None
+            found = target if is_candidate(target) or tp in self.requested else None
         except OSError as error:
             # A segment that retention has just taken away, or a failing disk that an append will notice.
             if self._failures.is_new(tp, of_error(error)):
@@ -292,6 +294,7 @@ class CleanerManager:
         try:
             if end_offset is not None and self.state_of(tp) == IN_PROGRESS:
                 self.update_position(log.parent_dir, tp, end_offset)
+                self.requested.discard(tp)
         finally:
             with self._changed:
                 self._leave(tp)

@@ -12,6 +12,7 @@ import ssl
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from dataclasses import dataclass
+from typing import Any
 
 from aiohttp import web
 
@@ -50,6 +51,8 @@ class Settings:
     more_listeners: Sequence[socket.socket] = ()
     hosts: frozenset[str] | None = None
     """The names that a Host header may have besides `localhost` and addresses; None for any."""
+    wrap: Callable[[Any], Any] | None = None
+    """Makes the handler of requests from the registry's own; for the faults of a development cluster."""
 
 
 def run(client: ClusterClient, listener: socket.socket, settings: Settings, on_ready: Callable[[], None]) -> None:
@@ -101,7 +104,8 @@ async def _serve(
         front = Front(api, store, logins, Metrics(store, comparisons), settings.hosts)
 
         logging.getLogger("aiohttp.server").addFilter(without_requests)
-        server = web.Server(front.handle, access_log=None, keepalive_timeout=_IDLE_S, auto_decompress=False)
+        handle = front.handle if settings.wrap is None else settings.wrap(front.handle)
+        server = web.Server(handle, access_log=None, keepalive_timeout=_IDLE_S, auto_decompress=False)
         runner = web.ServerRunner(server, shutdown_timeout=_SHUTDOWN_S)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)

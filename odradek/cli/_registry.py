@@ -7,6 +7,7 @@ import logging
 import socket
 import ssl
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -68,6 +69,7 @@ _USER_TIMEOUT_MS = 9_000
     help="Level of the log on standard error.  [default: INFO]",
 )
 @click.option("--listener-fd", type=click.IntRange(3, 2**31 - 1), multiple=True, hidden=True)
+@click.option("--faults", type=click.Path(path_type=Path), hidden=True)
 def command(
     bootstrap_server: str,
     host: str,
@@ -82,6 +84,7 @@ def command(
     no_login: bool,
     log_level: str,
     listener_fd: tuple[int, ...],
+    faults: Path | None,
 ) -> None:
     """Run a schema registry with Confluent's REST API until Ctrl-C or SIGTERM.
 
@@ -91,6 +94,7 @@ def command(
     if not is_installed():
         raise MissingPrerequisiteError(NEEDS_EXTRA)
     from odradek._registry import server
+    from odradek.dev._faults.registry import with_faults
 
     tls = _tls(tls_certificate, tls_key, tls_ca)
     scheme = "http" if tls_certificate is None else "https"
@@ -122,6 +126,7 @@ def command(
             sorted(_PASSWORD_MECHANISMS, key=lambda each: each != java.get("sasl.mechanism")),
             more_listeners=inherited[1:],
             hosts=frozenset(filter(None, map(host_name, names))) if is_guarded else None,
+            wrap=None if faults is None else partial(with_faults, faults),
         )
         server.run(client, listener, settings, lambda: click.echo(READY + url))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import secrets
 import sys
 import tempfile
 from collections.abc import Mapping
@@ -13,16 +14,20 @@ from typing import Any
 import click
 
 from odradek.broker.config.honoured import unknown_keys
+from odradek.cli._dev_events import EVENTS
 from odradek.cli._dev_faults import faults
 from odradek.cli.dev_running import logs, status, stop
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import warn
 from odradek.cli.server import LOG_LEVELS
 from odradek.client.errors import CommandError
+from odradek.dev._channel import publish
 from odradek.dev._containers import DOCKER, ContainerListeners
 from odradek.dev._registry import DEFAULT_PORT, NEEDS_EXTRA, RegistrySockets, is_installed
+from odradek.dev._steering import Steering
 from odradek.dev.cluster import READY_TIMEOUT_MS
 from odradek.dev.console_sockets import FIRST_PORT, bind_consoles
+from odradek.dev.control import ControlServer
 from odradek.dev.detach import READY, DetachedOutput, start_detached
 from odradek.dev.processes import free_ports
 from odradek.dev.running import TEMPORARY_PREFIX, RunningCluster, is_asked_to_stop, noted, running_clusters
@@ -113,7 +118,7 @@ def command(context: click.Context, /, detach: bool, **options: Any) -> None:
         _start(**options)
 
 
-for _each in (status, logs, stop, faults):
+for _each in (status, logs, stop, faults, *EVENTS):
     command.add_command(_each)
 
 
@@ -284,9 +289,12 @@ def _run(
         return not request.is_set
 
     supervisor = Supervisor(plan, SystemClock(), _tell, selector=request.selector)
+    steering, token = Steering(supervisor, plan, SystemClock()), secrets.token_hex(16)
+    control = ControlServer(token, request.selector)
     try:
         if not supervisor.start(goes_on):
             return
+        publish(plan.directory, control.port, token)
         note = _note(plan, supervisor, temporary, is_detached=detached is not None)
         notes.enter_context(noted(note))
         for_people = detached is not None or sys.stdout.isatty()
@@ -301,11 +309,13 @@ def _run(
         if detached is not None:
             detached.redirect()
         while not request.is_set and not is_asked_to_stop(note.pid):
-            request.wait(_LOOK_MS)
+            control.serve(request.wait(_LOOK_MS))
+            control.answer_all(lambda asked, _: steering.answer(asked))
             supervisor.look()
             if supervisor.is_over:
                 raise CommandError("all brokers have exited")
     finally:
+        control.close()
         supervisor.stop()
 
 

@@ -6,6 +6,7 @@ They raise CommandError, OSError and ApiError.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
@@ -105,7 +106,7 @@ def coordinator(cluster: DevCluster, clock: Clock, group: str) -> int:
 
 
 def rebalance(cluster: DevCluster, clock: Clock, group: str) -> None:
-    """Start a rebalance of a classic group. The other kinds have no such step, so their members are removed."""
+    """Start a rebalance that moves partitions. A share group has no such step, so its members are removed."""
     broker = cluster.broker(coordinator(cluster, clock, group))
     with _client(cluster) as client:
         found = view(client, group)
@@ -113,6 +114,13 @@ def rebalance(cluster: DevCluster, clock: Clock, group: str) -> None:
             raise CommandError(f"group {group} has no members")
         if not broker._ask("rebalance", group):
             remove_members(client, found)
+
+
+def remove_member(cluster: DevCluster, clock: Clock, group: str, member_id: str) -> None:
+    """As at the end of its session. Nothing happens if the group has no such member."""
+    with _client(cluster) as client:
+        found = view(client, group)
+        remove_members(client, replace(found, members=[each for each in found.members if each.member_id == member_id]))
 
 
 def remove_members(client: ClusterClient, group: GroupView) -> None:

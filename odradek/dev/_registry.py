@@ -210,6 +210,7 @@ class DevRegistry:
         descriptors = [each.fileno() for each in plan.sockets.all]
         command = [*ODRADEK, "registry", f"--bootstrap-server={plan.bootstrap}", f"--command-config={config}"]
         command += [f"--log-level={plan.log_level}", *(f"--listener-fd={each}" for each in descriptors)]
+        command.append(f"--faults={plan.directory.absolute()}")
         if plan.containers is not None:
             command.append(f"--allowed-host={plan.containers.host}")
         if security is not None and self._authority is not None:

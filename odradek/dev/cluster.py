@@ -8,7 +8,7 @@ import signal
 import socket
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from odradek.broker.http.inherited import LISTENER_FD
 from odradek.client.errors import CommandError
@@ -115,15 +115,17 @@ class DevBroker:
         for each in inherited:
             each.close()
 
-    def _ask(self, question: str, subject: str | int) -> bool:
-        """A question to `odradek.dev._faults.server.DevServer`. Raises OSError."""
+    def _ask(self, question: str, subject: str | int) -> Any:
+        """A question to `odradek.dev._faults.server.DevServer`. Raises CommandError and OSError."""
         assert self._control is not None
         self._questions += 1
         self._control.sendall(json.dumps([self._questions, question, subject]).encode() + b"\n")
         with self._control.makefile("rb") as lines:
-            for number, answer in map(json.loads, lines):
+            for number, answer, error in map(json.loads, lines):
                 if number == self._questions:  # an earlier answer may come after its timeout
-                    return bool(answer)
+                    if error is not None:
+                        raise CommandError(error)
+                    return answer
         raise ConnectionError(f"broker {self.broker_id} has exited")
 
     def _close_control(self) -> None:

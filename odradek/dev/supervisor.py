@@ -90,6 +90,7 @@ class Supervisor:
         self._restarts: dict[int, Restarts] = {}
         # Brokers that have been stopped on purpose, or whose end has been told.
         self._down: set[int] = set()
+        self._stopped_on_purpose: set[int] = set()
 
     @property
     def cluster(self) -> DevCluster:
@@ -289,12 +290,13 @@ class Supervisor:
     @property
     def is_over(self) -> bool:
         """Whether no broker runs, and none will be started again."""
-        waits = any(each.is_waiting for each in self._restarts.values())
+        waits = self._stopped_on_purpose or any(each.is_waiting for each in self._restarts.values())
         return not waits and not any(broker.is_running for broker in self.cluster.brokers)
 
     def _start(self, broker: DevBroker) -> None:
         self._restarts[broker.broker_id].on_start(self._clock.monotonic_ms())
         self._down.discard(broker.broker_id)
+        self._stopped_on_purpose.discard(broker.broker_id)
         broker.start()
 
     # ------------------------------------------------------------------ what somebody asks for
@@ -309,6 +311,7 @@ class Supervisor:
         """SIGKILL. It stays down until `restart`."""
         broker = self.cluster.broker(broker_id)
         self._down.add(broker_id)
+        self._stopped_on_purpose.add(broker_id)
         broker.kill()
 
     def pause(self, broker_id: int) -> None:
@@ -337,6 +340,7 @@ class Supervisor:
         cluster = self.cluster
         self._down.add(broker_id)
         cluster.broker(broker_id).stop()
+        self._stopped_on_purpose.add(broker_id)
         if any(each.is_active for each in cluster.brokers) and not wait_until(
             cluster.serves, self._clock, RESTART_TIMEOUT_MS, _LOOK_MS
         ):

@@ -14,18 +14,21 @@ from __future__ import annotations
 import os
 import re
 import warnings
+from dataclasses import dataclass
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from odradek.cluster import Cluster
+from odradek.errors import ClusterError
 from odradek.testing._env_file import read_env_file
 from odradek.testing._environment import broker_settings, normalized, with_host_paths
 from odradek.testing._handle import BrokerHandle, NeedsDockerError, WaitStrategy, check_strategy, wait_until_ready
 from odradek.testing._listeners import PLAINTEXT, ListenerPlan, plan_listeners
 
-__all__ = ["KafkaContainer"]
+__all__ = ["KafkaContainer", "RedpandaContainer", "kafka_config"]
 
 _ZOOKEEPER_PORT = 2181
+_REDPANDA_PORT, _REGISTRY_PORT = 9092, 8081
 _HTTP_PORT = "odradek.http.port"
 _USE_FILES = "use with_volume_mapping, or give with_env the path of a file on this machine"
 _USE_ENV = "set the broker's configuration with with_env"
@@ -47,7 +50,19 @@ _HOST_ONLY = "other containers cannot reach the broker, which listens on 127.0.0
 _DOCKER_NETWORK_OPTIONS = {"network", "network_mode", "networking_config"}
 
 
+@dataclass
+class _KafkaConfig:
+    limit_broker_to_first_host: bool = False
+
+
+kafka_config = _KafkaConfig()
+"""As in testcontainers. Its `limit_broker_to_first_host` has no effect: the broker has only one address."""
+
+
 class _ContainerCluster(Cluster):
+    def serve_registry_on(self, port: int) -> None:
+        self._arguments.append(f"--registry-port={port}")
+
     def _warn(self, unknown_keys: list[str]) -> None:
         """The container has already warned about these, by the names of its variables."""
 
@@ -55,7 +70,7 @@ class _ContainerCluster(Cluster):
 class KafkaContainer:
     """One broker, configured by environment variables: ``with_env("KAFKA_NUM_PARTITIONS", "3")``.
 
-    [Moving from testcontainers](testcontainers.md) lists the differences.
+    [The differences from testcontainers](testcontainers.md) have their own page.
     """
 
     MIN_KRAFT_TAG = "7.0.0"
@@ -214,23 +229,32 @@ class KafkaContainer:
             "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": self.security_protocol_map,
         }
         env = defaults | normalized(self.env)
-        bound = {_port(port): host for port, host in self.ports.items() if host}
+        bound = self._bound_ports()
         plan = plan_listeners(env, self.port, bound, self._security)
         settings, ports = self._settings(env, plan, bound)
-        cluster = self._cluster = _ContainerCluster(config=settings, port=plan.cluster_port, security=self._security)
+        cluster = self._cluster = self._make_cluster(settings, plan.cluster_port)
         try:
             cluster.start(timeout)
             own_port = _port_of(cluster.bootstrap_servers)
             self._host_ports = {_ZOOKEEPER_PORT: _port_of(cluster.zookeeper_connect)}
             self._host_ports |= {port: host or own_port for port, host in ports.items()}
             self._client_protocol = plan.client_protocol
-            self._handle = BrokerHandle(cluster, _start_lines(env))
+            self._handle = BrokerHandle(cluster, self._start_lines(env))
             if self._strategy is not None:
                 wait_until_ready(self._strategy, self)
         except BaseException:
             KafkaContainer.stop(self)
             raise
         return self
+
+    def _bound_ports(self) -> dict[int, int]:
+        return {_port(port): host for port, host in self.ports.items() if host}
+
+    def _make_cluster(self, settings: dict[str, str], port: int) -> _ContainerCluster:
+        return _ContainerCluster(config=settings, port=port, security=self._security)
+
+    def _start_lines(self, env: dict[str, str]) -> bytes:
+        return _start_lines(env)
 
     def _settings(
         self, env: dict[str, str], plan: ListenerPlan, bound: dict[int, int]
@@ -329,6 +353,51 @@ class KafkaContainer:
         """Standard output, which has Kafka's start lines, and standard error, which is the broker's log."""
         handle = self.get_wrapped_container()
         return handle.logs(stderr=False), handle.logs(stdout=False)
+
+
+class RedpandaContainer(KafkaContainer):
+    """A `KafkaContainer` with the ports and methods of testcontainers' `RedpandaContainer`.
+
+    The broker has Kafka's settings and behaviour, not Redpanda's, and there is no `rpk`, admin API or HTTP proxy.
+    """
+
+    def __init__(self, image: str = "odradek", **kwargs: Any) -> None:
+        """The keyword arguments are those of `KafkaContainer`."""
+        super().__init__(image, _REDPANDA_PORT, r".*Started Kafka API server.*", **kwargs)
+        self.redpanda_port = _REDPANDA_PORT
+        self.schema_registry_port = _REGISTRY_PORT
+        self.listeners = f"{self.listener_name}://0.0.0.0:{_REDPANDA_PORT},BROKER://0.0.0.0:29092"
+        self.with_exposed_ports(_REGISTRY_PORT)
+        self._registry: tuple[Cluster, str] | None = None
+        """The URL, and the cluster that it belongs to."""
+
+    def get_schema_registry_address(self) -> str:
+        """The URL of the schema registry, which starts at the first call. Needs the `schemas` extra."""
+        if (registry := self._registry) is None or registry[0] is not self.cluster:
+            registry = self._registry = self.cluster, self.cluster.start_schema_registry().url
+        return registry[1]
+
+    def get_exposed_port(self, port: int) -> int:
+        """Also that of the schema registry, for 8081."""
+        if _port(port) == self.schema_registry_port:
+            return _port_of(self.get_schema_registry_address())
+        return super().get_exposed_port(port)
+
+    def _bound_ports(self) -> dict[int, int]:
+        return {port: host for port, host in super()._bound_ports().items() if port != self.schema_registry_port}
+
+    def _make_cluster(self, settings: dict[str, str], port: int) -> _ContainerCluster:
+        cluster = super()._make_cluster(settings, port)
+        if host := self.ports.get(str(self.schema_registry_port)):
+            from odradek.dev.processes import is_listening
+
+            if is_listening("127.0.0.1", host):
+                raise ClusterError(f"port {host} for the schema registry is in use")
+            cluster.serve_registry_on(host)
+        return cluster
+
+    def _start_lines(self, env: dict[str, str]) -> bytes:
+        return super()._start_lines(env) + b"INFO Started Kafka API server\nINFO Successfully started Redpanda!\n"
 
 
 def _port(port: str | int) -> int:

@@ -198,3 +198,21 @@ def test_faults_are_added_listed_and_cleared() -> None:
     assert run("dev", "faults", "clear", "2").code == 1
     assert run("dev", "faults", "clear").out == "Removed 1 fault.\n"
     assert run("produce", "orders", stdin=b"a\n").code == 0
+
+
+@pytest.mark.system
+def test_the_events_are_commands() -> None:
+    assert detach("--brokers", "2", "--port", "0", "--topic", "orders:1:2").code == 0
+    page = (ROOT / "docs" / "start" / "faults.md").read_text().partition("## In any language")[2]
+    for line in page.splitlines():
+        if line.startswith("    odradek "):
+            assert run(*line.split()[1:]).code == 0, line
+    assert run("dev", "move-leader", "orders", "--to", "0").out == "Broker 0 leads orders-0.\n"
+    for words, reason in (("rebalance g", "has no members"), ("fence t", "id t"), ("compact orders", "not compacted")):
+        done = run("dev", *words.split())
+        assert (done.code, reason in done.err) == (1, True), done
+    for words in ("apply-retention orders", "registry stop", "registry start", "broker pause 1", "broker resume 1"):
+        assert run("dev", *words.split()).code == 0, words
+    for words, up in (("stop 1", 1), ("kill 0", 0), ("start 0", 1)):  # the cluster outlives its last broker
+        assert run("dev", "broker", *words.split()).code == 0
+        assert run("dev", "status", "--json").json[0]["brokers_up"] == up

@@ -1,6 +1,7 @@
 """`KafkaContainer` with a running broker, under the waits of the real testcontainers."""
 
 import socket
+from urllib.request import urlopen
 
 import pytest
 from testcontainers.core import wait_strategies as waits
@@ -12,7 +13,7 @@ from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.client.security import client_security
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.metadata import MetadataRequest
-from odradek.testing import KafkaContainer
+from odradek.testing import KafkaContainer, RedpandaContainer, kafka_config
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.cluster import CLOCK, HOST
 
@@ -108,3 +109,18 @@ def test_a_listener_that_the_environment_secures(tmp_path):
             with pytest.raises((ConnectionFailed, ProtocolError)):
                 advertised_port(port, refused)
         kafka.cluster.create_topic("through-the-internal-listener")
+
+
+@pytest.mark.parametrize("is_bound", [False, pytest.param(True, marks=[pytest.mark.system, pytest.mark.long])])
+def test_redpanda_and_its_registry(monkeypatch, is_bound):
+    monkeypatch.setattr(kafka_config, "limit_broker_to_first_host", True)
+    redpanda, ports = RedpandaContainer("redpandadata/redpanda:v24.2.1"), free_ports(2)
+    if is_bound:
+        redpanda.with_bind_ports(9092, ports[0]).with_bind_ports(8081, ports[1])
+    with redpanda.waiting_for(waits.LogMessageWaitStrategy(redpanda.wait_for)):
+        found = [redpanda.get_exposed_port(each) for each in (redpanda.redpanda_port, redpanda.schema_registry_port)]
+        assert (found == ports) == is_bound
+        assert redpanda.get_bootstrap_server() == f"{HOST}:{advertised_port(found[0])}"
+        assert redpanda.get_schema_registry_address() == f"http://{HOST}:{found[1]}"
+        with urlopen(f"{redpanda.get_schema_registry_address()}/subjects") as response:
+            assert response.read() == b"[]"

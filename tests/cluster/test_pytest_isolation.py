@@ -141,7 +141,7 @@ def test_chaos_finds_a_naive_producer_and_reports_what_fired(tmp_path):
     assert "FAILED test_it.py::test_once[False" in shown
     assert "FAILED test_it.py::test_once[True" not in shown
     assert "faults of --kafka-chaos=2 that fired" in shown
-    assert "applied=True" in shown
+    assert "Set enable.idempotence=true, or the retry stores it twice." in shown
 
 
 def test_a_fault_on_a_shared_broker_needs_an_aim(tmp_path):

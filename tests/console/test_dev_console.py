@@ -7,6 +7,7 @@ from urllib.request import Request, urlopen
 import pytest
 from playwright.sync_api import expect
 
+from tests.console.test_views import rows, stat
 from tests.console.visit import Visit
 from tests.support.commands import run
 
@@ -90,3 +91,38 @@ def test_the_overview_lists_active_faults(visit):
     expect(notice).to_be_visible()
     assert run("dev", "faults", "clear").code == 0
     expect(notice).to_be_hidden()
+
+
+def test_faults_are_added_and_cleared(visit):
+    page = visit.open("/")
+    page.get_by_role("button", name="Add fault").click()
+    dialog = page.get_by_role("dialog")
+    dialog.get_by_label("API", exact=True).fill("Produce")
+    dialog.get_by_label("Error", exact=True).fill("INVALID_RECOR")
+    dialog.get_by_label("Requests to hit").fill("")
+    dialog.get_by_role("button", name="Add").click()
+    expect(dialog.get_by_text("did you mean INVALID_RECORD?")).to_be_visible()
+    dialog.get_by_label("Error", exact=True).fill("INVALID_RECORD")
+    dialog.get_by_role("button", name="Add").click()
+    notice = page.get_by_text("Produce, error='INVALID_RECORD', times=None")
+    expect(notice).to_be_visible()
+    assert run("produce", "names", stdin=b"a\n").code == 1
+    page.get_by_role("button", name="Clear faults").click()
+    expect(notice).to_be_hidden()
+    assert run("dev", "faults", "list", "--json").json == []
+
+
+def test_the_lag_counts_partitions_without_a_commit_and_no_deleted_records(visit):
+    assert run("topics", "create", "behind", "-p", "3").code == 0
+    for partition in "012":
+        assert run("produce", "behind", "--partition", partition, stdin=b"a\n" * 10).code == 0
+    assert run("groups", "reset-offsets", "g", "--topic", "behind:0,1", "--to-offset", "3", "--execute").code == 0
+    page = visit.open("/topics/behind")
+    page.get_by_role("button", name="Delete records").click()
+    page.get_by_label("Before offset").fill("5")
+    page.get_by_label("Type the topic name").fill("behind")
+    page.get_by_role("dialog").get_by_role("button", name="Delete records").click()
+    expect(page.get_by_text("now starts at offset 5.")).to_be_visible()
+    assert stat(visit.open("/groups/g"), "Lag") == str(5 + 7 + 10)
+    assert rows(visit.open("/topics/behind?tab=consumers"), "Consumers")[0][-1] == "22"
+    expect(visit.open("/groups").locator(".tbody .row .td").last).to_have_text("22")

@@ -122,6 +122,14 @@ from odradek.testing import KafkaContainer
 ```
 
 {_class(testing.KafkaContainer)}
+
+## `odradek.testing.RedpandaContainer`
+
+{_class(testing.RedpandaContainer)}
+
+## `odradek.testing.kafka_config`
+
+As in testcontainers. Its `limit_broker_to_first_host` has no effect, because the broker has only one address.
 """
 
 

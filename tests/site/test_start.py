@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from odradek import Cluster
-from odradek.dev.processes import ManagedProcess
+from odradek.dev.processes import ManagedProcess, free_ports
 from tests.cluster.test_pytest_plugin import run_pytest
 from tests.support.cluster import ROOT, python_environment
 from tests.support.polling import eventually
@@ -50,8 +50,40 @@ def test_python(tmp_path: Path) -> None:
 
 
 def test_pytest(tmp_path: Path) -> None:
-    [source] = blocks("pytest.md", "python")
-    assert "3 passed" in run_pytest(tmp_path, source)
+    assert "5 passed" in run_pytest(tmp_path, "".join(blocks("pytest.md", "python")))
+
+
+def test_switching(tmp_path):
+    port, registry_port = map(str, free_ports(2))
+    containers, compose, fixtures, unit = blocks("switching.md", "python")
+    users = f"""
+def test_fixed_port(broker):
+    assert broker.bootstrap_servers == "127.0.0.1:{port}"
+
+@pytest.mark.parametrize("turn", range(2))
+def test_fixtures(kafka, kafka_consumer, turn):
+    kafka.produce("orders", str(turn))
+    assert next(kafka_consumer).value == b"%d" % turn
+"""
+    assert "6 passed" in run_pytest(tmp_path, containers + compose.replace("9092", port) + fixtures + unit + users)
+    lines = re.findall(r"^    (odradek .*)", (START / "switching.md").read_text(), re.MULTILINE)
+    start, stop = (each.replace("8081", registry_port) for each in lines)
+    own = {"XDG_STATE_HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path)}
+    try:
+        assert f"schema.registry.url=http://127.0.0.1:{registry_port}" in run([], tmp_path, f"{start} --port 0", **own)
+    finally:
+        run([], tmp_path, stop, **own)
+
+
+def test_chaos(tmp_path):
+    [source], [report] = blocks("chaos.md", "python"), blocks("chaos.md", "text")
+    (tmp_path / "test_orders.py").write_text(source)
+    correct = source.replace("(kafka.client_config)", '(kafka.client_config | {"enable.idempotence": True})')
+    (tmp_path / "test_correct.py").write_text(correct)
+    loop = blocks("chaos.md", "sh")[0].replace("pytest", f"{sys.executable} -m pytest").replace("; done", " || :; done")
+    shown = run([], tmp_path, loop)
+    assert re.search(re.escape(report).replace(re.escape("..."), r"\S+").replace("\\\nTo", "\n(.*\n)*To"), shown), shown
+    assert "FAILED test_correct.py" not in shown
 
 
 def test_schemas(tmp_path):

@@ -92,6 +92,7 @@ CHANCE = {
     # In a user's process: names of topics, the token of a control connection.
     "odradek/pytest_plugin.py": 1,
     "odradek/supervisor.py": 2,
+    "odradek/cli/dev.py": 1,
     # What nobody may foresee, whatever is handed in.
     "network/sasl/nonces.py": 2,
 }

@@ -1,5 +1,7 @@
-"""Faults on demand. Only the brokers of a development cluster load this package; `odradek server` never does.
+"""Faults on demand. Only the processes of a development cluster load this package; `odradek server` never does.
 
-`parts` knows where requests name topics, groups and ids. `rules` keeps a cluster's rules, and `chaos` draws some.
-`gate` applies them in a broker, and `server` is the broker that has a gate.
+`parts` knows where requests name topics, groups and ids, and `rules` keeps a cluster's rules. `gate` applies them in a
+broker, through `relay`, and `implied` brings about what an error says. `moves` takes partitions from consumers.
+`kinds` lists the faults of chaos, `chaos` draws them for one test, and `chaos_gate` applies them, with `deliveries`.
+`server` is the broker that has all this, `console` adds to its console, and `registry` is the schema registry's gate.
 """

@@ -2,7 +2,7 @@
 
 While a rule waits for an API, that API's requests leave the event loop for the handler pool. One that is hit is served
 as a copy, without its failing parts unless the fault is `applied`, and the copy's response comes back here. Later
-rules may hit the copy's other parts.
+rules may hit the copy's other parts. Chaos gets the requests that no rule hits.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import HANDLERS, Call
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.dev._faults import chaos_gate
+from odradek.dev._faults.implied import implied_event
 from odradek.dev._faults.parts import OF_PARTITIONS, Selection
-from odradek.dev._faults.rules import Rule, RuleFile
-from odradek.network.protocol._file_range import release_parts
+from odradek.dev._faults.relay import Later, Relay, Serve, copy_of
+from odradek.dev._faults.rules import CHAOS, Rule, RuleFile
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
-from odradek.network.protocol.header import decode_response
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResult
 from odradek.network.protocol.messages.fetch import FetchResponse
 from odradek.network.protocol.messages.metadata import MetadataRequestTopic
-from odradek.network.protocol.primitives import as_buffer
 from odradek.network.server.inline import GroupHandler, InlineRule, Predicate
-from odradek.network.server.request import CLOSE_CONNECTION, RESUME, SEND, START_THROTTLING, Request
+from odradek.network.server.request import Request
 
 logger = logging.getLogger("dev.faults")
 
@@ -52,14 +52,14 @@ _NO_SESSION: Final = -1
 _OPTIONAL_CREATION: Final = 4
 """The first version of Metadata that can ask for topics without creating them."""
 
-Later = Callable[[Callable[[], None], int], object]
-"""Runs a function after so many milliseconds."""
-
 
 class Gate:
     """`handle` and `inline` take the place of the dispatcher's in the socket server."""
 
-    def __init__(self, rules: RuleFile, broker: BrokerContext, serve: Callable[[Request], None], later: Later) -> None:
+    def __init__(
+        self, rules: RuleFile, chaos: chaos_gate.ChaosGate, broker: BrokerContext, serve: Serve, later: Later
+    ) -> None:
+        self._chaos = chaos
         self._rules = rules
         self._armed = rules.armed()
         self._broker = broker
@@ -86,15 +86,33 @@ class Gate:
         if self._held.pop(work, None) is not None:
             work()
 
+    def _after_event(self, rule: Rule, message: Any, work: Callable[[], None]) -> None:
+        """Bring about what the rule's error implies."""
+        if (event := implied_event(self._rules.directory, rule.error, message)) is None:
+            work()
+            return
+
+        def both() -> None:
+            event()
+            work()
+
+        self._later(both, 0)
+
+    def _is_armed(self, key: int) -> bool:
+        return bool(self._armed[key]) or self._has_chaos(key)
+
+    def _has_chaos(self, key: int) -> bool:
+        return bool(self._armed[CHAOS]) and key in chaos_gate.APIS
+
     def inline(self, rule: InlineRule) -> InlineRule:
         """`rule`, except for the APIs that a fault waits for."""
-        armed = self._armed
+        is_armed = self._is_armed
 
         def allows(key: int, predicate: Predicate | None, request: Request) -> bool:
-            return not armed[key] and (predicate is None or predicate(request))
+            return not is_armed(key) and (predicate is None or predicate(request))
 
         def handle(key: int, handler: GroupHandler, requests: list[Request]) -> Sequence[Request]:
-            return requests if armed[key] else handler(requests)
+            return requests if is_armed(key) else handler(requests)
 
         return InlineRule(
             {key: partial(allows, key, each) for key, each in rule.apis.items()},
@@ -102,7 +120,7 @@ class Gate:
         )
 
     def handle(self, request: Request) -> None:
-        if not (self._armed[request.header.api_key] and self._is_of_a_client(request) and self._intercepts(request)):
+        if not (self._is_armed(request.header.api_key) and self._is_of_a_client(request) and self._intercepts(request)):
             self._serve(request)
 
     def _is_of_a_client(self, request: Request) -> bool:
@@ -123,15 +141,16 @@ class Gate:
     def _intercepts(self, request: Request) -> bool:
         rules = [
             rule
-            for rule in sorted(self._rules.rules(), key=lambda rule: rule.is_drawn)
+            for rule in self._rules.rules()
             if rule.is_active
             and rule.api == request.spec.name
             and rule.client_id in (None, request.header.client_id)
             and rule.broker in (None, self._broker.broker_id)
         ]
-        if not rules:
-            return False
         header = request.header
+        has_chaos = self._has_chaos(header.api_key)
+        if not rules and not has_chaos:
+            return False
         # The frame's buffer is used again when this thread returns.
         message: Any = request.spec.request.decode_from(bytes(request.body), 0, header.api_version)[0]
         if header.api_key == ApiKey.FETCH and message.session_epoch > 0:
@@ -142,9 +161,16 @@ class Gate:
             message.session_epoch = _NO_SESSION
         if self._hits(request, message, rules):
             return True
-        if header.api_key == ApiKey.FETCH:
-            self._serve(_copy(request, message, _Relay(request)))
-        return header.api_key == ApiKey.FETCH
+        serve = self._chaos.serve if has_chaos else self._serve
+        if has_chaos and (drawn := self._chaos.draw(request, message)) is not None:
+            self._hit(request, message, drawn, self._select(request, message, drawn), serve).begin()
+        else:
+            serve(copy_of(request, message, Relay(request)) if header.api_key == ApiKey.FETCH else request)
+        return True
+
+    def _hit(self, request: Request, message: Any, rule: Rule, selection: Selection, serve: Serve) -> _Hit:
+        waits = partial(self._after_delay, rule), partial(self._after_event, rule, message)
+        return _Hit(request, message, rule, selection, self._broker, serve, *waits)
 
     def _hits(self, request: Request, message: Any, rules: list[Rule]) -> bool:
         """Apply the first of the rules that selects the request."""
@@ -152,7 +178,7 @@ class Gate:
         for index, rule in enumerate(rules):
             selection = self._select(request, named, rule)
             serve = partial(self._serve_under, rules[index + 1 :], selection.rest)
-            hit = _Hit(request, message, rule, selection, self._broker, serve, partial(self._after_delay, rule))
+            hit = self._hit(request, message, rule, selection, serve)
             if hit.is_possible() and self._rules.hit(rule.id):
                 logger.info("fault %d (%s) hits %r", rule.id, rule, request)
                 hit.begin()
@@ -165,9 +191,7 @@ class Gate:
         apart = [
             rule
             for rule in rules
-            if not rule.is_drawn
-            and (parts := self._select(request, rest, rule).parts)
-            and parts == self._select(request, named, rule).parts
+            if (parts := self._select(request, rest, rule).parts) and parts == self._select(request, named, rule).parts
         ]
         if not self._hits(request, request.message, apart):
             self._serve(request)
@@ -191,53 +215,7 @@ class Gate:
         return message
 
 
-def _copy(request: Request, message: Any, responder: _Relay) -> Request:
-    header, offset = request.header, len(responder.head)
-    frame = responder.head + message.encode(header.api_version)
-    made = Request(
-        header, request.spec, frame, offset, request.connection, responder, request.link, request.received_ns
-    )
-    made.dequeued_ns = responder.now_ns()
-    return made
-
-
-class _Relay:
-    """The responder of a request's copy. It answers the original with the copy's response."""
-
-    def __init__(self, request: Request) -> None:
-        self._request = request
-        self.head = bytes(request.frame[: request.body_offset])
-        self.now_ns = request.responder.now_ns
-
-    def respond(self, request: Request, kind: int, payload: Any) -> None:
-        original = self._request
-        if kind == START_THROTTLING:
-            original.start_throttle(payload)
-        elif kind == RESUME:
-            original.resume_on_loop(payload)
-        elif kind == CLOSE_CONNECTION:
-            original.close_connection()
-        elif kind == SEND:
-            try:
-                frame = b"".join(map(as_buffer, payload))
-            finally:
-                release_parts(payload)
-            self._on_response(decode_response(original.header, frame[4:]))
-        else:
-            self._on_response(None)
-
-    def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
-        """The handler pool serves each request alone, so the group is the copy."""
-        self.respond(requests[0], SEND, frames)
-
-    def is_gone(self, request: Request) -> bool:
-        return self._request.is_gone
-
-    def _on_response(self, response: Any | None) -> None:
-        self._request.respond(response)
-
-
-class _Hit(_Relay):
+class _Hit(Relay):
     """One request under one rule."""
 
     def __init__(
@@ -249,8 +227,10 @@ class _Hit(_Relay):
         broker: BrokerContext,
         serve: Callable[[Request], None],
         after_delay: Callable[[Callable[[], None]], None],
+        after_event: Callable[[Callable[[], None]], None],
     ) -> None:
         super().__init__(request)
+        self._after_event = after_event
         self._message, self._rule, self._selection = message, rule, selection
         self._broker, self._serve, self._after_delay = broker, serve, after_delay
         self._key = request.header.api_key
@@ -260,7 +240,7 @@ class _Hit(_Relay):
 
     def _whole_failure(self) -> Any | None:
         """The broker's own response to a request that fails as a whole, if that is the place for the error."""
-        request, code = self._request, self._code
+        request, code = self.request, self._code
         if (
             self._key in _OF_THE_REQUEST
             and self._selection.parts
@@ -288,7 +268,7 @@ class _Hit(_Relay):
 
     def begin(self) -> None:
         if self._rule.applied:
-            self._serve(_copy(self._request, self._message, self))
+            self._serve(copy_of(self.request, self._message, self))
         else:
             self._after_delay(self._refuse)
 
@@ -297,15 +277,15 @@ class _Hit(_Relay):
         if self._rule.disconnect or self._failure is not None:
             self._finish(None)
         elif not self._code or self._key == ApiKey.SHARE_FETCH:  # its session must learn of every partition
-            self._serve(_copy(self._request, self._message, self))
+            self._serve(copy_of(self.request, self._message, self))
         elif selection.leaves_nothing and self._key not in (ApiKey.METADATA, *_WITH_SESSIONS):
-            self._finish(self._request.spec.response())
+            self._finish(self.request.spec.response())
         else:
             if self._key == ApiKey.FETCH:
                 rest.max_wait_ms = 0  # an error ends the wait
-            self._serve(_copy(self._request, rest, self))
+            self._serve(copy_of(self.request, rest, self))
 
-    def _on_response(self, response: Any | None) -> None:
+    def on_response(self, response: Any | None) -> None:
         if self._rule.applied:
             self._after_delay(partial(self._finish, response))
         else:
@@ -313,7 +293,7 @@ class _Hit(_Relay):
 
     def _finish(self, response: Any | None) -> None:
         if self._rule.disconnect or (self._code and self._is_unanswered):
-            self._request.close_connection()
+            self.request.close_connection()
             return
         if self._failure is not None:
             response = self._failure
@@ -323,4 +303,4 @@ class _Hit(_Relay):
             elif self._key == ApiKey.METADATA and response is not None:
                 response.topics = deepcopy(list(response.topics))  # other responses share them
             self._selection.fail_in(response, self._code, self._broker.metadata_cache.topic_id)
-        self._request.respond(response)
+        self._after_event(partial(self.request.respond, response))

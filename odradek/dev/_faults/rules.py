@@ -1,8 +1,8 @@
 """The fault rules of one cluster, in files that its brokers, its supervisor and `odradek dev faults` share.
 
 The rules and their hits are a JSON file that is changed under a lock, so a count holds across brokers and restarts.
-The locked file has one byte for each API key, which says whether a rule waits for that API. Brokers map it, and so
-look at nothing else while there is no rule.
+The locked file has one byte for each API key, which says whether a rule waits for that API, and one for chaos. Brokers
+map it, and so look at nothing else while there is no rule.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ import mmap
 import os
 from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, replace
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
 
@@ -25,7 +26,13 @@ from odradek.network.protocol.errors import ErrorCode
 
 MAX_RULES: Final = 1_000
 MAX_DELAY_S: Final = 3_600
+REGISTRY: Final = "SchemaRegistry"
+"""In place of an API, for the HTTP requests to the cluster's schema registry. Its errors are HTTP statuses."""
+CHAOS: Final = 255
+"""The place of the byte that says whether chaos is on."""
 _KEYS: Final = 256
+_OF_ANY_API: Final = ("client_id", "broker")
+_STATUSES: Final = [str(each.value) for each in HTTPStatus if each >= HTTPStatus.BAD_REQUEST]
 _BETWEEN_BROKERS: Final = (
     "LeaderAndIsr", "StopReplica", "UpdateMetadata", "ControlledShutdown", "WriteTxnMarkers", "AlterPartition",
     "Envelope", "AllocateProducerIds", "InitializeShareGroupState", "ReadShareGroupState", "WriteShareGroupState",
@@ -58,10 +65,10 @@ class Rule:
     transactional_id: str | None = None
     client_id: str | None = None
     broker: int | None = None
-    is_drawn: bool = False
-    """Drawn rules give way to those that somebody has asked for."""
+    after: int = 0
     id: int = 0
     hits: int = 0
+    skipped: int = 0
 
     @property
     def is_active(self) -> bool:
@@ -75,19 +82,24 @@ class Rule:
     def __str__(self) -> str:
         """As the arguments of `inject`."""
         plain = asdict(Rule(self.api))
-        given = asdict(replace(self, is_drawn=False, id=0, hits=0)).items()
+        given = asdict(replace(self, id=0, hits=0, skipped=0)).items()
         return ", ".join([self.api, *(f"{name}={value!r}" for name, value in given if value != plain[name])])
 
     def checked(self, brokers: int) -> Rule:
         """The rule with Kafka's spelling of its names. Raises CommandError."""
-        api = _known(self.api, CLIENT_APIS, "client API")
-        given = _OTHER_ERROR_NAMES.get(str(self.error).upper(), self.error)
-        error = None if given is None else _known(given, _ERRORS, "error")
-        has = selectors_of(CLIENT_APIS[api])
-        if lacking := [name for name in self.wanted if name not in has]:
-            offered = ", ".join([*(name for name in SELECTORS if name in has), "client_id", "broker"])
-            raise _refused(f"{api} cannot be selected by {lacking[0]}; it has {offered}")
-        for name, lowest, highest in (("times", 1, 2**31), ("partition", 0, 2**31), ("broker", 0, brokers - 1)):
+        api = _known(self.api, [*CLIENT_APIS, REGISTRY], "client API")
+        if api == REGISTRY:
+            error, has = None if self.error is None else _known(self.error, _STATUSES, "HTTP error status"), []
+        else:
+            given = _OTHER_ERROR_NAMES.get(str(self.error).upper(), self.error)
+            error = None if given is None else _known(given, _ERRORS, "error")
+            has = [*(name for name in SELECTORS if name in selectors_of(CLIENT_APIS[api])), *_OF_ANY_API]
+        if lacking := [
+            name for name in (*SELECTORS, *_OF_ANY_API) if getattr(self, name) is not None and name not in has
+        ]:
+            raise _refused(f"{api} cannot be selected by {lacking[0]}; it has {', '.join(has) or 'no selectors'}")
+        ranges = ("times", 1, 2**31), ("after", 0, 2**31), ("partition", 0, 2**31), ("broker", 0, brokers - 1)
+        for name, lowest, highest in ranges:
             value = getattr(self, name)
             if value is not None and (type(value) is not int or not lowest <= value <= highest):
                 raise _refused(f"{name} must be an integer from {lowest} to {highest}, not {value!r}")
@@ -103,7 +115,7 @@ class Rule:
             raise _refused("a fault needs an error, a delay or a disconnect")
         if error is not None and self.disconnect:
             raise _refused("an error cannot be combined with a disconnect, which sends no response")
-        return replace(self, api=api, error=error)
+        return replace(self, api=api, error=error, after=self.after or 0)
 
 
 def _refused(reason: str) -> CommandError:
@@ -125,6 +137,7 @@ class RuleFile:
     """The rules of the cluster in `directory`. Any thread of any process may use it. Methods raise OSError."""
 
     def __init__(self, directory: Path) -> None:
+        self.directory = directory
         self._rules = directory / "faults.json"
         self._armed = directory / "faults.lock"
 
@@ -163,8 +176,8 @@ class RuleFile:
             fresh = self._rules.with_suffix(".new")
             fresh.write_text(json.dumps({"last_id": last_id, "rules": [asdict(each) for each in rules]}))
             fresh.replace(self._rules)
-            keys = {CLIENT_APIS[each.api].key for each in rules if each.is_active}
-            os.pwrite(armed, bytes(key in keys for key in range(_KEYS)), 0)
+            keys = {CLIENT_APIS[each.api].key for each in rules if each.is_active and each.api != REGISTRY}
+            os.pwrite(armed, bytes(key in keys for key in range(CHAOS)), 0)
 
     def add(self, rule: Rule) -> Rule:
         """Every broker applies it when this returns. Raises CommandError."""
@@ -182,10 +195,11 @@ class RuleFile:
         return removed
 
     def hit(self, rule_id: int) -> bool:
-        """Count a hit. False if the rule has been used up or removed meanwhile."""
+        """Count a hit. False if the rule lets this request pass, or has been used up or removed meanwhile."""
         with self._changing() as rules:
             for index, rule in enumerate(rules):
                 if rule.id == rule_id and rule.is_active:
-                    rules[index] = replace(rule, hits=rule.hits + 1)
-                    return True
+                    is_hit = rule.skipped >= rule.after
+                    rules[index] = replace(rule, hits=rule.hits + is_hit, skipped=rule.skipped + (not is_hit))
+                    return is_hit
         return False

@@ -7,12 +7,17 @@ import json
 import socket
 import threading
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.server import BrokerServer
+from odradek.dev._cleanup import compact_logs, expire_segments
+from odradek.dev._faults.chaos import ChaosFile
+from odradek.dev._faults.chaos_gate import ChaosGate
 from odradek.dev._faults.gate import Gate
+from odradek.dev._faults.moves import Moves
 from odradek.dev._faults.rules import RuleFile
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ProtocolError
@@ -21,6 +26,9 @@ from odradek.network.server.request import Request
 from odradek.network.server.socket_server import SocketServer
 from odradek.timer.worker import Worker
 
+if TYPE_CHECKING:
+    from odradek.broker.console.room import Reader
+
 _OF_MEMBERS: Final = frozenset(
     {ApiKey.JOIN_GROUP, ApiKey.HEARTBEAT, ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.SHARE_GROUP_HEARTBEAT}
 )
@@ -28,7 +36,7 @@ _OF_MEMBERS: Final = frozenset(
 
 class DevServer(BrokerServer):
     """`directory` is the cluster's. Each line on the socket `control` is `[NUMBER, QUESTION, SUBJECT]`, and is
-    answered with `[NUMBER, BOOLEAN]`."""
+    answered with `[NUMBER, ANSWER, ERROR]`."""
 
     def __init__(self, directory: Path, control: int, config: KafkaConfig, must_stop: Callable[[], bool]) -> None:
         super().__init__(config, must_stop=must_stop, make_socket_server=self._with_gate)
@@ -47,11 +55,29 @@ class DevServer(BrokerServer):
     def _active_faults(self) -> list[str]:
         return [str(rule) for rule in self._rules.rules() if rule.is_active]
 
+    def _fault_changes(self) -> dict[str, Reader]:
+        from odradek.dev._faults.console import fault_changes
+
+        return fault_changes(self._rules.directory)
+
+    def _later(self, work: Callable[[], None], delay_ms: int) -> None:
+        self.scheduler.schedule_once("fault", work, delay_ms)
+
     def _with_gate(
         self, config: Any, serve: Callable[[Request], None], *arguments: Any, inline: InlineRule, **options: Any
     ) -> SocketServer:
-        gate = Gate(self._rules, self.context, serve, lambda work, ms: self.scheduler.schedule_once("fault", work, ms))
-        self._release = gate.release
+        moves = Moves(self.context, serve, self._later)
+        chaos = ChaosGate(ChaosFile(self._rules.directory), self.context, moves, self._later)
+        gate = Gate(self._rules, chaos, self.context, moves.handle, self._later)
+        self._answers: dict[str, Callable[[Any], object]] = {
+            "is_connected": self._is_connected,
+            "rebalance": moves.start,
+            "release": gate.release,
+            "note_groups": lambda _: chaos.note_groups(),
+            "end_waits": self._end_waits,
+            "compact": partial(compact_logs, self.log_manager, self.clock),
+            "apply_retention": partial(expire_segments, self.log_manager),
+        }
 
         def handle(request: Request) -> None:
             if request.header.api_key in _OF_MEMBERS:
@@ -72,14 +98,23 @@ class DevServer(BrokerServer):
         with self._lock:
             return any(name == group and not each.is_gone for (name, _), each in self._members.items())
 
+    def _end_waits(self, api: str) -> None:
+        """Answer the fetches that wait for records, so that their clients send new ones, which the gate sees."""
+        delayed = self.context.replica_manager.delayed
+        purgatory = delayed.fetch if api == "Fetch" else delayed.share_fetch
+        for lists in () if purgatory is None else purgatory.watch_lists:
+            watched: Any
+            for watched in list(lists.values()):
+                for operation in list(watched) if isinstance(watched, dict) else [watched]:
+                    operation.force_complete()
+
     def _answer(self) -> float | None:
         if not (line := self._questions.readline()):
             return None
         number, question, subject = json.loads(line)
-        answers: dict[str, Callable[[Any], bool]] = {
-            "is_connected": self._is_connected,
-            "rebalance": self.context.group_coordinator.rebalance,
-            "release": self._release,
-        }
-        self._control.sendall(json.dumps([number, answers[question](subject)]).encode() + b"\n")
+        try:
+            answer = [number, self._answers[question](subject), None]
+        except Exception as error:  # the supervisor waits for an answer
+            answer = [number, None, str(error) or repr(error)]
+        self._control.sendall(json.dumps(answer).encode() + b"\n")
         return 0

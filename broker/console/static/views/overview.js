@@ -26,10 +26,12 @@ export async function show({ page, life, facts }) {
       { key: "size", label: "Size", width: "90px", phone: false, num: true, value: (row) => sizes?.brokers[row.id] ?? null, cell: (row) => atLeast(bytes(sizes?.brokers[row.id]), sizes?.partial_brokers?.includes(row.id)) },
     ],
   });
-  replace(page, head({ title: "Overview", sub }), notices.element, numbers, h("section", { class: "section" }, h("h2", null, "Brokers"), table.element),
+  const faultButton = (label, name) => h("button", { type: "button", onclick: async () => (await import("./faults.js"))[name](load) }, label);
+  const tools = facts.faults && facts.write ? [faultButton("Add fault", "addFault"), faultButton("Clear faults", "clearFaults")] : null;
+  replace(page, head({ title: "Overview", sub, tools }), notices.element, numbers, h("section", { class: "section" }, h("h2", null, "Brokers"), table.element),
     peers(facts));
 
-  await life.every(4000, async () => {
+  async function load() {
     try {
       const seen = await get("overview", null, life.signal);
       const faults = facts.faults ? (await session()).faults ?? [] : [];
@@ -54,7 +56,9 @@ export async function show({ page, life, facts }) {
     } catch (error) {
       notices.failed(error);
     }
-  });
+  }
+
+  await life.every(4000, load);
   life.every(20000, async () => {
     try {
       sizes = await get("sizes", null, life.signal);

@@ -1,0 +1,141 @@
+"""Ten small applications on confluent-kafka, each with one common bug that `has_bug` turns on, and their tests.
+
+The clients keep their default timeouts and intervals.
+"""
+
+import contextlib
+import time
+from functools import partial
+
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+
+ORDERS = [b"%d" % number for number in range(6)]
+PATIENCE_S = 60
+
+
+def stored(kafka, topic):
+    return [each.value for each in kafka.consume(topic)]
+
+
+def run_until(step, is_done):
+    deadline = time.monotonic() + PATIENCE_S
+    while not is_done():
+        if time.monotonic() > deadline:
+            raise TimeoutError("the application did not finish")
+        step()
+
+
+def shop(bug, kafka, name, protocol, has_bug):
+    """Sends three orders."""
+    producer = Producer({**kafka.client_config, **(bug if has_bug else {"enable.idempotence": True}), "log_level": 0})
+    for order in ORDERS[:3]:
+        producer.produce(name, order)
+        assert producer.flush(PATIENCE_S) == 0
+    if has_bug and bug.get("acks") == 0:
+        kafka.consume(name, 3, timeout=5)
+    assert stored(kafka, name) == ORDERS[:3]
+
+
+def consumer_of(kafka, name, protocol):
+    settings = {"group.id": name, "client.id": name, "group.protocol": protocol, "log_level": 0}
+    return Consumer({**kafka.client_config, **settings, "enable.auto.commit": False, "auto.offset.reset": "earliest"})
+
+
+class Billing:
+    """Books orders in batches. It remembers those whose commit has failed, because they will come again."""
+
+    def __init__(self, consumer, topic, batch_size, bug):
+        self.consumer, self.batch_size, self.bug = consumer, batch_size, bug
+        self.ledger, self.batch, self.uncommitted = [], [], set()
+        consumer.subscribe([topic], on_revoke=self.on_revoke, on_lost=self.on_revoke)
+
+    def on_revoke(self, *_):
+        if self.bug != "keeps its batch":
+            self.batch.clear()
+
+    def step(self):
+        message = self.consumer.poll(0.2)
+        if message is not None and message.error() is None:
+            self.batch.append(message)
+            if self.bug == "commits first":
+                self.commit()
+        if len(self.batch) >= self.batch_size:
+            known = set() if self.bug == "books again" else self.uncommitted
+            self.ledger += [each.value() for each in self.batch if each.offset() not in known]
+            if self.bug != "never commits":
+                self.commit()
+            self.batch.clear()
+
+    def commit(self):
+        try:
+            self.consumer.commit(self.batch[-1], asynchronous=False)
+        except KafkaException:
+            if self.bug == "does not catch":
+                raise
+            self.uncommitted.update(each.offset() for each in self.batch)
+
+
+def billing(bug, batch_size, kafka, name, protocol, has_bug):
+    kafka.produce(name, *ORDERS)
+    with contextlib.closing(consumer_of(kafka, name, protocol)) as consumer:
+        application = Billing(consumer, name, batch_size, bug if has_bug else None)
+
+        def has_read_all():
+            return ORDERS[-1] in application.ledger + [each.value() for each in application.batch]
+
+        run_until(application.step, lambda: has_read_all() or len(application.ledger) >= len(ORDERS))
+    assert application.ledger == ORDERS, (name, application.ledger)
+
+
+def pricing(bug, kafka, name, protocol, has_bug):
+    """Copies each order to another topic exactly once."""
+    bug, output, done = bug if has_bug else None, f"{name}-out", []
+    kafka.create_topic(output)
+    kafka.produce(name, *ORDERS)
+    producer = Producer({**kafka.client_config, "transactional.id": name, "log_level": 0})
+    producer.init_transactions(PATIENCE_S)
+
+    def step():
+        message = consumer.poll(0.2)
+        if message is None or message.error() is not None:
+            return
+        producer.begin_transaction()
+        producer.produce(output, message.value())
+        try:
+            if bug != "commits outside":
+                offsets = [TopicPartition(name, 0, message.offset() + 1)]
+                producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), PATIENCE_S)
+            producer.commit_transaction(PATIENCE_S)
+        except KafkaException as error:
+            if bug == "does not abort" or not error.args[0].txn_requires_abort():
+                raise
+            producer.abort_transaction(PATIENCE_S)
+            with contextlib.suppress(KafkaException):  # it has lost the partition
+                consumer.seek(TopicPartition(name, 0, message.offset()))
+            time.sleep(0.2)
+            return
+        done.append(message.value())
+        if bug == "commits outside":
+            with contextlib.suppress(KafkaException):
+                consumer.commit(message, asynchronous=False)
+
+    with contextlib.closing(consumer_of(kafka, name, protocol)) as consumer:
+        consumer.subscribe([name])
+        run_until(step, lambda: ORDERS[-1] in done)
+    assert [each.value for each in kafka.consume(output, len(done))] == ORDERS
+
+
+PRODUCERS = {
+    "a producer without retries": partial(shop, {"retries": 0}),
+    "a producer without idempotence": partial(shop, {"enable.idempotence": False}),
+    "a producer without acknowledgements": partial(shop, {"acks": 0}),
+}
+CONSUMERS = {
+    "a consumer that never commits": partial(billing, "never commits", 1),
+    "a commit without error handling": partial(billing, "does not catch", 1),
+    "processing that is not safe to repeat": partial(billing, "books again", 1),
+    "a batch that outlives its partitions": partial(billing, "keeps its batch", len(ORDERS)),
+    "a commit before the processing": partial(billing, "commits first", len(ORDERS)),
+    "a transaction that is never aborted": partial(pricing, "does not abort"),
+    "offsets outside the transaction": partial(pricing, "commits outside"),
+}

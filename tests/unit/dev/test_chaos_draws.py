@@ -1,0 +1,45 @@
+"""What chaos draws, and how it shortens a delivery."""
+
+import pytest
+
+from odradek.dev._faults.chaos import Run
+from odradek.dev._faults.deliveries import first_half
+from odradek.dev._faults.kinds import FAMILIES, WRITES
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.record import BatchBuilder, iter_records
+
+
+@pytest.mark.parametrize("family", FAMILIES, ids=lambda each: each.name)
+@pytest.mark.parametrize("first", [0, 1, 47])
+def test_five_consecutive_seeds_give_each_fault_to_the_first_request(family, first):
+    assert {Run(str(seed), "test").draw(family, "a") for seed in range(first, first + 5)} == set(family.kinds)
+
+
+def test_a_seed_repeats_whatever_the_names_are_and_reaches_into_a_stream():
+    def drawn(topic):
+        run = Run("any text", "test")
+        return {number: kind for number in range(1000) if (kind := run.draw(WRITES, topic))}
+
+    assert drawn("a") == drawn("b")
+    assert (len(drawn("a")), max(drawn("a")) >= 100) == (5, True)
+
+
+def batch(base_offset, count, codec):
+    builder = BatchBuilder(base_offset=base_offset, codec=codec)
+    for number in range(count):
+        builder.append(1000 + number, None, b"%d" % (base_offset + number), ())
+    return bytes(builder.build())
+
+
+@pytest.mark.parametrize("codec", range(5))
+@pytest.mark.parametrize(("fetch_offset", "end"), [(0, 5), (2, 6), (5, 7), (9, 10)])
+def test_a_delivery_is_cut_at_a_record(codec, fetch_offset, end):
+    stored = [batch(0, 6, codec), batch(6, 4, codec)]
+    rest = first_half(b"".join(stored[fetch_offset >= 6 :]) + stored[0][:30], fetch_offset)
+    found = []
+    while rest:
+        (each := RecordBatch(rest)).ensure_valid()
+        found += [(record.offset, record.value) for record in iter_records(each)]
+        rest = rest[each.size_in_bytes :]
+    assert each.next_offset == end
+    assert found == [(number, b"%d" % number) for number in range(6 if fetch_offset >= 6 else 0, end)]
