@@ -101,7 +101,7 @@ def every_gap_is_lawful(patch):
     patch.setattr(gaps, "record_loss", lambda log, offset: None)
 
 
-@mutation(Invariant.ISOLATION, repairs.a_log_that_was_compacted_once_is_not_mixed_with_another)
+@mutation(Invariant.COMPACTION, repairs.a_log_that_was_compacted_once_is_not_mixed_with_another)
 def only_the_policy_tells_of_compaction(patch):
     for name in ("compacted_below", "maybe_compacted_below"):
         patch.setattr(attempt, name, lambda log, cleaned, reads: 0)

@@ -479,6 +479,8 @@ def a_log_that_was_compacted_once_is_not_mixed_with_another(site):
     site.flip(1, TABLE, 1)
     site.start(1)
     site.check_all()
+    if site.content(1, TABLE) != site.content(2, TABLE):
+        raise InvariantBroken(Invariant.COMPACTION, "the log is a mix of two compactions")
 
 
 @script
