@@ -54,6 +54,7 @@ class LogConfig:
     remote_log_copy_disable: bool = False
     remote_log_delete_on_disable: bool = False
     remote_storage_enable: bool = False
+    _given: LogConfig | None = field(default=None, repr=False)
 
     # What follows from the settings, worked out once because every append asks for it.
     compact: bool = field(init=False, repr=False, compare=False)
@@ -104,13 +105,18 @@ class LogConfig:
         )
 
     def keeping_remote_records(self) -> LogConfig:
-        """For a log that has records only in the store: unless their deletion is confirmed, it stays tiered.
+        """For a log that has records only in the store: it stays tiered, without uploads.
 
-        The configs may have gone back without any disabling, as when ZooKeeper is restored from a backup.
+        The configs may have gone back, as when ZooKeeper is restored from a backup. Only the store can tell.
         """
-        if self.remote_storage_enable or self.remote_log_delete_on_disable:
+        if self.remote_storage_enable:
             return self
-        return replace(self, remote_storage_enable=True, remote_log_copy_disable=True)
+        return replace(self, remote_storage_enable=True, remote_log_copy_disable=True, _given=self)
+
+    @property
+    def after_leaving_store(self) -> LogConfig | None:
+        """The topic's config, if that deletes the remote records which this one is keeping."""
+        return self._given if self.remote_log_delete_on_disable else None
 
     @property
     def local_size_limit(self) -> int:
@@ -191,5 +197,5 @@ _SPECIAL: dict[str, Callable[[str], Any]] = {
 _PARSERS: dict[str, Callable[[str], Any]] = {
     name.replace("_", "."): _SPECIAL.get(name.replace("_", "."), parse_integer)
     for name, setting in LogConfig.__dataclass_fields__.items()
-    if setting.init
+    if setting.init and not name.startswith("_")
 }

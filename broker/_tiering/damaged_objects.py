@@ -1,4 +1,4 @@
-"""Remembers the reads that have found a remote object damaged or missing, so that health checks show it."""
+"""Remembers the reads that have found a remote object damaged, missing or archived, so that health checks show it."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TypeVar
 
 from odradek.log._remote.remote_logs import RemoteLog
-from odradek.log._remote.store import Damaged, StoreError
+from odradek.log._remote.store import Archived, Damaged, StoreError
 from odradek.network.protocol.errors import ApiError
 
 T = TypeVar("T")
@@ -20,7 +20,7 @@ def noting_damage(remote: RemoteLog, read: Callable[[], T]) -> T:
     """`read` is repeated later, and must stop raising `Damaged` once the partition no longer needs the object."""
     try:
         return read()
-    except Damaged as error:
+    except (Archived, Damaged) as error:
         if len(remote.damage) < _REMEMBERED:
             remote.damage[str(error)] = read
         raise

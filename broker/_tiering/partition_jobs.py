@@ -23,10 +23,11 @@ from odradek.log._remote.intent import load_intent
 from odradek.log._remote.local_segments import roll_if_due
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.remote_logs import RemoteLogs
-from odradek.log._remote.retention import apply_local_retention, apply_total_retention
+from odradek.log._remote.retention import apply_local_retention, apply_total_retention, leave_store
 from odradek.log._remote.store import StoreError
 from odradek.log._remote.task import LeaderTask
 from odradek.log._remote.writer import Deposed, Leadership
+from odradek.log.config import LogConfig
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import Chance
@@ -71,6 +72,10 @@ def _has_left_store(log: PartitionLog) -> bool:
     return log.config.remote_log_delete_on_disable and not log.config.remote_storage_enable
 
 
+def _is_tiered(config: LogConfig) -> bool:
+    return config.remote_storage_enable and config.after_leaving_store is None
+
+
 def _hangs(log: PartitionLog) -> bool:
     """The jobs of such a directory would take all threads of a pool, one after another."""
     return not log.env.disks[log.parent_dir].responds
@@ -83,6 +88,8 @@ class PartitionJobs:
         self.partition = partition
         self.leadership: Leadership | None = None
         self._shared = shared
+        self.may_expire = False
+        """Whether retention may apply a config that is not tiered: the store agrees, or it has changed in this run."""
         self._is_closed = False
         self._is_tiered: bool | None = None
         self._task: LeaderTask | None = None
@@ -100,7 +107,7 @@ class PartitionJobs:
             log, epoch = partition.leader_log(), partition.leader_epoch  # lock-free: `holds` refutes a torn pair
             self.leadership = None if log is None else self._new_leadership(log, epoch)
         log = partition.log
-        is_tiered = log is not None and log.config.remote_storage_enable
+        is_tiered = log is not None and _is_tiered(log.config)
         if (leadership := self.leadership) is not None and partition._is_withheld:
             if leadership is not before:
                 self._shared.looks.pool.schedule(self._look)
@@ -224,11 +231,19 @@ class PartitionJobs:
         elif leadership is not None and leadership.holds():
             shared.copiers.schedule(self._copy, self._copying.delay_ms)
 
+    def _confirm_untiered(self, log: PartitionLog, config: LogConfig) -> None:
+        """The leader's task records the disabling in the store, unless ZooKeeper has gone back."""
+        remote, has_all = self._shared.remote_logs.of(log), log.local_log_start_offset <= log.log_start_offset
+        if (has_all and self.may_expire) or load_intent(remote.store, remote.place).intent.allows_untiered:
+            self.may_expire = True
+            if not self._is_closed:
+                leave_store(log, config)
+
     def _expire(self) -> Iterator[float]:
         shared, log, task = self._shared, self.partition.log, self._task
         if self._is_closed:
             return
-        if log is None or not log.config.remote_storage_enable:
+        if log is None or (self.may_expire and not log.config.remote_storage_enable):
             self._expiring.problem = None
             # It may be tiered again before a scan has noticed either change.
             shared.expirers.schedule(self._expire, shared.settings().task_interval_ms)
@@ -236,6 +251,13 @@ class PartitionJobs:
         if _hangs(log):
             shared.expirers.schedule(self._expire, _HUNG_DISK_MS)
             return
+        config = log.config
+        if not _is_tiered(config):
+            with self._expiring.attempt():
+                self._confirm_untiered(log, config)
+            shared.expirers.schedule(self._expire, self._expiring.delay_ms)
+            return
+        self.may_expire |= not config.remote_log_copy_disable  # a log that is kept tiered has no uploads
         with self._expiring.attempt():
             remote = shared.remote_logs.of(log)
             if (leadership := self.leadership) is not None and leadership.holds() and roll_if_due(log):

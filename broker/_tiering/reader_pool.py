@@ -17,7 +17,7 @@ from odradek.broker._tiering.chunk_cache import ChunkCache, Sizes
 from odradek.broker._tiering.read_metrics import ReadMetrics
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker.quotas.rates import SimpleRate, Window
-from odradek.log._remote.store import Damaged, StoreError
+from odradek.log._remote.store import Archived, Damaged, StoreError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
@@ -61,11 +61,15 @@ class Download(NamedTuple):
 
 
 def client_error(error: Exception) -> ApiError:
-    """What a client gets for a failed read of the store. Clients retry all but CORRUPT_MESSAGE."""
+    """What a client gets for a failed read of the store. Clients do not retry for a damaged or archived object."""
     if isinstance(error, ApiError):
         return error
     if isinstance(error, Damaged):
         return ApiError(ErrorCode.CORRUPT_MESSAGE, "An object in the remote store is damaged.")
+    if isinstance(error, Archived):  # not CORRUPT_MESSAGE, which invites readers to skip the records
+        return ApiError(
+            ErrorCode.POLICY_VIOLATION, "An object in the remote store is archived, and has to be restored."
+        )
     if isinstance(error, StoreError):
         return ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "The remote store cannot be read.")
     return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)

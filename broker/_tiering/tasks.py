@@ -46,6 +46,7 @@ class RemoteTasks:
         self._jobs: dict[Partition, PartitionJobs] = {}
         self._led: dict[str, list[PartitionJobs]] = {}
         self._stored_topics: frozenset[str] = frozenset()
+        self._has_listed = False
         self._listing = Retries("the listing of the store's topics", settings)
         copiers = JobPool("remote-copier", settings().copier_threads, clock, workers)
         self.expirers = JobPool("remote-expiration", settings().expiration_threads, clock, workers)
@@ -82,11 +83,20 @@ class RemoteTasks:
         """The last error of each partition whose jobs fail, or of which a read has found damage."""
         return [problem for jobs in self._jobs.values() if (problem := jobs.problem) is not None]
 
+    def may_expire(self, tp: TopicPartition) -> bool:
+        """See `LogEnvironment.may_expire`. A store that is down keeps no retention of other topics waiting."""
+        if not self._has_listed or tp.topic not in self._stored_topics:
+            return self._has_listed
+        partition = self._partitions.get(tp)
+        jobs = None if partition is None else self._jobs.get(partition)
+        return jobs is not None and jobs.may_expire
+
     def _list_topics(self) -> Iterator[float]:
         """Once: the configs of a topic with remote data may say nothing of that, as after ZooKeeper has gone back."""
         logs = self._shared.remote_logs
         with self._listing.attempt():
             self._stored_topics = frozenset(logs.store.folders(manifests_prefix(logs.cluster_id)))
+        self._has_listed = True
         if self._listing.problem is not None:
             self.expirers.schedule(self._list_topics, self._listing.delay_ms)
         yield from ()

@@ -158,7 +158,7 @@ def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Starte
     reads = BoundedReads(ThreadExecutor("settings-generation", workers=workers), clock, _ZOOKEEPER_MS)
     started.add("settings generations", reads.shutdown)
     tasks = RemoteTasks(logs, replicas.partitions, describe, generation, settings, clock, chance, metrics, workers)
-    replicas.compare_with_store = tasks.wake
+    replicas.compare_with_store, replicas.log_manager.env.may_expire = tasks.wake, tasks.may_expire
     deleted = DeletedTopics(logs, lambda: context.is_controller, context.zk, tasks.expirers, settings, clock)
     tasks.expirers.schedule(deleted.run)
     tasks.expirers.schedule(check_store)

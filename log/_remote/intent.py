@@ -125,6 +125,11 @@ class Intent:
         """For when nothing tells whether ZooKeeper's settings are the latest."""
         return replace(self, doubted={}, is_accepted=False)
 
+    @property
+    def allows_untiered(self) -> bool:
+        """False while the last settings that are not doubted have the topic tiered."""
+        return self.doubted is None and self.settings.get("remote.storage.enable") != "true"
+
     def is_ahead_of(self, manifest: Manifest | None) -> bool:
         """Whether the manifest has been lost, or replaced by an earlier one."""
         return (0 if manifest is None else manifest.revision) < self.revision
@@ -176,6 +181,7 @@ DECIDING = ("cleanup.policy", "remote.storage.enable", "retention.bytes", "reten
 
 def deciding_settings(config: LogConfig) -> dict[str, str]:
     """The values that decide what is deleted from the store, whether the topic or the broker sets them."""
+    config = config.after_leaving_store or config
     policy, is_tiered = ",".join(sorted(config.cleanup_policy)), str(config.remote_storage_enable).lower()
     return dict(zip(DECIDING, (policy, is_tiered, str(config.retention_bytes), str(config.retention_ms)), strict=True))
 

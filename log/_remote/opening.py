@@ -19,6 +19,8 @@ SETTING = "odradek.remote.store"
 SECRET_OPTIONS = ("access.key.id", "secret.access.key", "session.token")
 OPTIONS = ("endpoint", "region", *SECRET_OPTIONS, "instance.role", "request.timeout.ms")
 DEFAULT_TIMEOUT_MS = 30_000
+PATIENCE_MS = 60_000
+"""With a busy store, for commands and Spark. Unlike a broker's task, they are not repeated by themselves."""
 _MAX_TIMEOUT_MS = 3_600_000
 _FORMS = f"{SETTING} must be s3://BUCKET, s3://BUCKET/PREFIX or file:///PATH"
 

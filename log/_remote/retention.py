@@ -139,6 +139,17 @@ def apply_total_retention(
             return leadership.holds() and log.maybe_increment_log_start_offset(start, "retention of both tiers")
 
 
+def leave_store(log: PartitionLog, config: LogConfig) -> None:
+    """If the log still has `config`, and that disables tiering: give up the records that only the store has.
+
+    Call it once the store has confirmed the disabling. Raises `StorageError`.
+    """
+    with log.lock:
+        if log.config is config and config.after_leaving_store is not None and not log.offline:
+            log.maybe_increment_log_start_offset(log.local_log_start_offset, "tiered storage is disabled")
+            log.update_config(config.after_leaving_store)
+
+
 def _remote_span(segment: Segment) -> Span:
     timestamp = segment.max_timestamp if segment.max_timestamp >= 0 else segment.uploaded_ms
     return Span(segment.end_offset, segment.size, timestamp)
@@ -187,7 +198,7 @@ def delete_uploaded_segments(log: PartitionLog, covered_end: Callable[[], int]) 
 def _expired(log: PartitionLog) -> list[LogSegment]:
     """The oldest segments that are past local retention and wholly below the high watermark."""
     config = log.config
-    if log.offline or not config.remote_storage_enable:
+    if log.offline or not config.remote_storage_enable or config.after_leaving_store is not None:
         return []
     by_size = deletable(log, over_size(log, config.local_size_limit))
     # Size goes first, as in total retention: an old segment behind younger ones goes when those have gone.

@@ -11,12 +11,22 @@ import os
 import re
 import threading
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, TypeVar
 
 from odradek.log._remote.probe import Unsupported
-from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, is_name, names_of, names_of_prefix
+from odradek.log._remote.store import (
+    Archived,
+    Conflict,
+    NotFound,
+    Stored,
+    StoreError,
+    is_name,
+    names_of,
+    names_of_prefix,
+)
 from odradek.timer.clock import Clock, pause
 from odradek.timer.news import News
 
@@ -28,7 +38,11 @@ _RETRIES = 2
 _RETRY_WINDOW_MS = 3000
 """No retry starts later than this after the first attempt. A broker's tasks back off, and continue their work."""
 _BACKOFF_MS, _MAX_BACKOFF_MS = 200, 5000
-_BUSY = (429, 500, 502, 503, 504)
+_BUSY = (408, 429, 500, 502, 503, 504, "SlowDown", "InternalError", "ServiceUnavailable", "RequestTimeout")
+"""The codes also come with status 200, for single keys of a deletion."""
+_DROPPED = ("connection reset", "incomplete", "connection closed", "broken pipe")
+_CHECKSUM = {"checksum_algorithm": "SHA256"}  # Object Lock requires one, and the signature needs this one anyway
+_NO_CHECKSUM = {"disable_bulk_delete": True}  # obstore sends the header with every bulk deletion
 _REFUSED = (400, 401, 403)
 _REREAD_MS = 5000
 """How long keys are used before they are read again, unless the server refuses them."""
@@ -69,6 +83,9 @@ class _Failure(Exception):
         status, code = _STATUS.search(text), _CODE.search(text)
         self.status = int(status[1]) if status else None
         self.code = (code[1] or code[2]) if code else None
+        is_dropped = not self.status and any(sign in text.lower() for sign in _DROPPED)
+        self.is_busy = self.status in _BUSY or self.code in _BUSY or is_dropped
+        self.may_refuse_checksum = not self.is_busy and (self.status in (400, 501) or "x-amz-checksum" in text.lower())
         if self.status or self.code:
             reason = " ".join(map(str, filter(None, ["the server answered", self.status, self.code])))
         else:
@@ -119,7 +136,6 @@ class S3Store:
                 "aws_endpoint_url_s3": endpoint,
                 "region": region,
                 "conditional_put": "etag",
-                "checksum_algorithm": "SHA256",  # Object Lock requires one, and the signature needs this one anyway
                 **dict.fromkeys(("virtual_hosted_style_request", "s3_express", "imdsv1_fallback"), False),
                 **dict.fromkeys(("skip_signature", "unsigned_payload", "request_payer"), False),
             },
@@ -134,14 +150,18 @@ class S3Store:
                 "backoff": {"init_backoff": timedelta(milliseconds=_BACKOFF_MS), "base": 3},
             },
         }
-        self._connect: Callable[[Keys | None], Any] = lambda keys: store.S3Store(
-            bucket, **{**settings, "credential_provider": keys}
+        self._connect: Callable[[Any, bool], Any] = lambda keys, has_checksum: store.S3Store(
+            bucket,
+            **{**settings, "config": settings["config"] | (_CHECKSUM if has_checksum else _NO_CHECKSUM)},
+            credential_provider=keys,
         )
+        self._takes_checksum: bool | None = None
+        """None until a write has shown it. Under the lock."""
         self._clock, self._patience_ms = clock, patience_ms
         self._lock, self._warnings = threading.Lock(), News(clock)
         self._keys, self._reread, self._read_ms = keys, None if keys is None else reread, clock.monotonic_ms()
         try:
-            self._client: Any = self._connect(keys)
+            self._client: Any = self._connect(keys, True)
         except Exception as error:
             raise ValueError(f"cannot set up {self} ({type(error).__name__}): check the AWS_ variables") from None
 
@@ -174,13 +194,14 @@ class S3Store:
 
     def put(self, key: str, data: bytes | bytearray | memoryview) -> None:
         names_of(key)
-        self._do(f"write {key}", lambda client: client.put(key, data, use_multipart=False))
+        with self._failing_to(f"write {key}"):
+            self._write(lambda client: client.put(key, data, use_multipart=False))
 
     def replace(self, key: str, data: bytes, version: str | None) -> str:
         names_of(key)
         mode = "create" if version is None else {"e_tag": version}
         try:
-            result = self._request(lambda client: client.put(key, data, mode=mode, use_multipart=False))
+            result = self._write(lambda client: client.put(key, data, mode=mode, use_multipart=False))
         except _Failure as failure:
             if failure.status in (304, 409, 412) or failure.is_missing_key:
                 raise Conflict(f"{key} in {self} was changed by another write") from None
@@ -192,25 +213,32 @@ class S3Store:
         for key in keys:
             names_of(key)
         if keys:
-            self._do(f"delete {keys[0]}", lambda client: client.delete(list(keys)))
+            with self._failing_to(f"delete {keys[0]}"):
+                self._write(lambda client: client.delete(list(keys)), is_put=False)
 
     def keys(self, prefix: str) -> Iterator[str]:
-        def begin(client: Any) -> tuple[Any, Any]:
-            pages = client.list(prefix or None, chunk_size=_PAGE)
-            return pages, next(pages, None)
+        pages: Any = None
+        last: str | None = None
+
+        def next_page(client: Any) -> Any:
+            nonlocal pages
+            # After an error the pages end, so a second attempt begins a new listing after the last key.
+            current, pages = pages or client.list(prefix or None, offset=last, chunk_size=_PAGE), None
+            page, pages = next(current, None), current
+            return page
 
         names_of_prefix(prefix)
-        pages, page = self._do(f"list {prefix}", begin)
-        while page:
-            # Some servers and consoles store a folder as an empty object, whose final slash obstore removes.
-            paths = (entry["path"] for entry in page)
-            yield from (path for path in paths if path.startswith(prefix) and all(map(is_name, path.split("/"))))
-            # After an error the pages end, so a second attempt would pass for the end of the listing.
-            page = self._do(f"list {prefix}", lambda _: next(pages, None), is_repeatable=False)
+        with self._failing_to(f"list {prefix}"):
+            while page := self._request(next_page):
+                last = page[-1]["path"]
+                # Some servers and consoles store a folder as an empty object, whose final slash obstore removes.
+                paths = (entry["path"] for entry in page)
+                yield from (path for path in paths if path.startswith(prefix) and all(map(is_name, path.split("/"))))
 
     def folders(self, prefix: str) -> list[str]:
         names_of_prefix(prefix)
-        listing = self._do(f"list {prefix}", lambda client: client.list_with_delimiter(prefix or None))
+        with self._failing_to(f"list {prefix}"):
+            listing = self._request(lambda client: client.list_with_delimiter(prefix or None))
         return sorted(filter(is_name, (path.rpartition("/")[2] for path in listing["common_prefixes"])))
 
     def close(self) -> None:
@@ -220,24 +248,53 @@ class S3Store:
     def _read_error(self, key: str, failure: _Failure) -> StoreError:
         if failure.is_missing_key:
             return NotFound(f"{key} does not exist in {self}")
+        if failure.code == "InvalidObjectState":
+            return Archived(key, self._name)
         return StoreError(f"cannot read {key} in {self}: {failure}")
 
-    def _do(self, action: str, request: Callable[[Any], T], *, is_repeatable: bool = True) -> T:
+    @contextmanager
+    def _failing_to(self, action: str) -> Iterator[None]:
         try:
-            return self._request(request) if is_repeatable else _attempt(request, self._current_client(_REREAD_MS))
+            yield
         except _Failure as failure:
             raise StoreError(f"cannot {action} in {self}: {failure}") from None
 
+    def _write(self, request: Callable[[Any], T], *, is_put: bool = True) -> T:
+        """Until the server has taken a checksum header, a write that it refuses is tried without one."""
+        is_known = self._takes_checksum is not None
+        try:
+            result = self._request(request)
+        except _Failure as failure:
+            if is_known or not failure.may_refuse_checksum:
+                raise
+            refusal = failure
+        else:
+            if is_put:
+                with self._lock:
+                    self._takes_checksum = self._takes_checksum is not False
+            return result
+        plain = self._connect(self._keys, False)
+        result = self._request(lambda _: request(plain))
+        with self._lock:
+            if self._takes_checksum is None and self._client is not None:
+                logger.warning(
+                    "%s refuses the checksum header x-amz-checksum-sha256 (%s); writing without it", self, refusal
+                )
+                self._client, self._takes_checksum = self._connect(self._keys, False), False
+        return result
+
     def _request(self, request: Callable[[Any], T]) -> T:
         deadline_ms, backoff_ms = self._clock.monotonic_ms() + self._patience_ms, _BACKOFF_MS
+        may_renew = True
         while True:
             client = self._current_client(_REREAD_MS)
             try:
                 return _attempt(request, client)
             except _Failure as failure:
-                if failure.status in _REFUSED and (renewed := self._current_client(0)) is not client:
-                    return _attempt(request, renewed)
-                if failure.status not in _BUSY or self._clock.monotonic_ms() >= deadline_ms:
+                if may_renew and failure.status in _REFUSED and self._current_client(0) is not client:
+                    may_renew = False
+                    continue
+                if not failure.is_busy or self._clock.monotonic_ms() >= deadline_ms:
                     raise
             backoff_ms = min(2 * backoff_ms, _MAX_BACKOFF_MS)
             pause(self._clock, backoff_ms)
@@ -256,7 +313,7 @@ class S3Store:
                         logger.warning("%s keeps its keys, since they cannot be read again: %s", self, error)
                 else:
                     if keys != self._keys:
-                        self._client, self._keys = self._connect(keys), keys
+                        self._client, self._keys = self._connect(keys, self._takes_checksum is not False), keys
             return self._client
 
 

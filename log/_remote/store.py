@@ -26,6 +26,17 @@ class Damaged(StoreError):
     """An object is not what was written, or has a format that this release cannot read."""
 
 
+class Archived(StoreError):
+    """An object exists, in a storage class from which it has to be restored before it can be read."""
+
+    def __init__(self, key: str, store: str) -> None:
+        super().__init__(key, store)
+        self.key = key
+
+    def __str__(self) -> str:
+        return "{} in {} is archived (InvalidObjectState); restore it to a readable storage class".format(*self.args)
+
+
 class Stored(NamedTuple):
     """An object, and the version with which it can be replaced."""
 

@@ -16,7 +16,7 @@ from odradek.log._remote.local_segments import closed_segment
 from odradek.log._remote.manifest import UNCLAIMED, Manifest, Segment
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.remote_logs import RemoteLog
-from odradek.log._remote.retention import first_missing
+from odradek.log._remote.retention import first_missing, leave_store
 from odradek.log._remote.settings_check import SettingsCheck
 from odradek.log._remote.store import StoreError
 from odradek.log._remote.sweep import Grace, deletable, delete_keys, displaced_retention_ms
@@ -88,9 +88,8 @@ class LeaderTask:
         if config.remote_log_copy_disable or not config.remote_storage_enable:
             self._unfinished = None
         try:
-            yield from (self._run_tiered if config.remote_storage_enable else self._run_disabled)(
-                delete_delay_ms, config
-            )
+            is_tiered = config.remote_storage_enable and config.after_leaving_store is None
+            yield from (self._run_tiered if is_tiered else self._run_disabled)(delete_delay_ms, config)
         except Held:
             self.settings.reset()
             raise
@@ -192,8 +191,11 @@ class LeaderTask:
             if self._common is not None:
                 if not self.settings.may_delete(config):
                     return
+                leave_store(log := self.leadership.log, config)
+                if log.local_log_start_offset > log.log_start_offset:  # it is tiered again
+                    return
                 give_up(writer)
-                start = self.leadership.log.log_start_offset
+                start = log.log_start_offset
                 writer.commit(Manifest(manifest.revision, log_start_offset=start, was_cut=True))
                 self._common = None
         yield from self._sweep(config, delete_delay_ms, math.inf if is_confirmed else -math.inf)
@@ -207,6 +209,7 @@ class LeaderTask:
             refuse_outdated(writer, found)
         if manifest is None or manifest.leader_epoch == UNCLAIMED:
             leadership.serve(True)
+            leave_store(leadership.log, config)
             self._nothing_to_delete = config
             return False
         leadership.serve(not manifest.segments or manifest.end_offset <= leadership.log.log_end_offset)

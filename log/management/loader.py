@@ -27,7 +27,6 @@ from odradek.log.files.checkpoint import (
     _intact_entries,
     _read_recorded_start,
     _read_start,
-    _remove_start,
 )
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import file_names, unlink_if_exists
@@ -127,7 +126,7 @@ def open_log(
     if not (options.clean or epochs.is_empty):
         epochs.is_durable = False  # the same holds for this file
     log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
-    log.recorded_start = log_start if loader.was_tiered else min(loader.recorded_start, log_start)
+    log.recorded_start = min(loader.recorded_start, log_start)
     log._stored_start = loader.stored_start
     loader.checks.record(log)
     if log.recorded_start < loader.stored_start:
@@ -181,7 +180,6 @@ class _Loader:
         self.checks = LoadChecks(directory, config, env, segments, epochs)
         self.deleting = False
         self.rebuilt_segment = False
-        self.was_tiered = False
         self.is_shortened = False
         self.stored_start, self._stored_epoch = _read_recorded_start(directory)
         self.recorded_start = 0 if env._records_starts else options.log_start_offset
@@ -219,8 +217,6 @@ class _Loader:
             log_start = max(start_checkpoint, self._start_by_epochs(first) if stored_start is None else stored_start)
         if not self.deleting:
             self._check_epochs(local_start, recovery_point, end)
-        if self.was_tiered:
-            self.epochs.truncate_from_start(log_start)
         self.producers.remove_stray_snapshots(self.segments.base_offsets())
         # Rebuilding a segment drops the snapshots after it; then "no snapshot" no longer means "no producers".
         # Nor does it for a log with records, whose clean stop wrote one.
@@ -256,10 +252,6 @@ class _Loader:
                 cleaned.append(name)
             elif name.endswith(SWAP_SUFFIX):
                 swaps.append(name)
-            elif name == START_CHECKPOINT and not self.config.remote_storage_enable:
-                logger.info("%s: tiered storage was disabled, so the log starts at its first segment", self.tp)
-                _remove_start(self.directory)
-                self.was_tiered = True
         # Renaming from .cleaned to .swap goes from the highest offset down: from the lowest .cleaned on, the swap
         # was not complete.
         limit = min((offset_of(name) for name in cleaned), default=None)

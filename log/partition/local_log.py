@@ -92,6 +92,8 @@ class LogEnvironment:
         self.is_config_current: Callable[[TopicPartition, bytes | None, LogConfig], bool] = lambda *_: True
         """Asked with a log's partition, topic id and config after that config has condemned records, and before they
         are deleted. It may wait, so no lock is held."""
+        self.may_expire: Callable[[TopicPartition], bool] = lambda _: True
+        """False while the remote store may know later settings for a log that is not tiered. It does not block."""
         self.removable_below: Callable[[TopicPartition], int] = lambda _: MAX_INT64
         """Asked before a cleaning: the other replicas still need the tombstones and markers from this offset on. It
         may wait too."""

@@ -65,11 +65,11 @@ class PartitionLog(LogOffsets, LogDurability):
         self.update_first_unstable_offset()
 
     def update_config(self, config: LogConfig) -> None:
-        """Use new topic settings from the next operation on. A log that is no longer tiered starts on the disk."""
+        """Use new topic settings from the next operation on. They never move the log start offset."""
         with self.lock:
             if self.local_log_start_offset > self.log_start_offset:
                 config, given = config.keeping_remote_records(), config
-                if config is not given:
+                if config is not given and config.after_leaving_store is None:
                     logger.error(
                         "%s: the topic is not tiered, but offsets below %d are only in the remote store, so this "
                         "replica stays tiered without uploads; set remote.storage.enable=true to keep them, or "
@@ -79,7 +79,6 @@ class PartitionLog(LogOffsets, LogDurability):
             if self.config.remote_storage_enable and not config.remote_storage_enable and not self.offline:
                 # A failing disk is reported, and must not keep the topic's other logs from their settings.
                 with suppress(StorageError), self.io("disabling tiered storage"), self.files_lock:
-                    self.maybe_increment_log_start_offset(self.local_log_start_offset, "tiered storage is disabled")
                     self.local.truncations += 1  # local retention, if it is under way, relies on the file
                     _remove_start(self.directory)
             super().update_config(config)

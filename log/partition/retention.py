@@ -27,7 +27,7 @@ def delete_old_segments(log: PartitionLog) -> int:
         config = log.config
         breach = _below_synced_start(log) if config.remote_storage_enable else _below_log_start(log)
         deleted = _delete(log, breach, "below the log start offset")
-        if config.delete and not config.remote_storage_enable:
+        if config.delete and not config.remote_storage_enable and log.env.may_expire(log.topic_partition):
             size, age = config.retention_bytes, config.retention_ms
             deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
             deleted += _expire(log, config, partial(too_old, log, age), f"retention.ms={age}")

@@ -53,8 +53,11 @@ class FetchError(CommandError):
 
     def __init__(self, partition: TopicPartition, cause: Failure, offset: int | None = None) -> None:
         reason = describe(cause.code, None) if isinstance(cause, ApiError) else cause
-        is_damage = offset is not None and isinstance(cause, ApiError) and cause.code == ErrorCode.CORRUPT_MESSAGE
-        super().__init__(f"{partition}, offset {offset}: {reason}" if is_damage else f"{partition}: {reason}")
+        code = cause.code if isinstance(cause, ApiError) else None
+        if code == ErrorCode.POLICY_VIOLATION:
+            reason = "its object in the remote store is archived (POLICY_VIOLATION); `odradek cluster health` names it"
+        has_offset = offset is not None and code in (ErrorCode.CORRUPT_MESSAGE, ErrorCode.POLICY_VIOLATION)
+        super().__init__(f"{partition}, offset {offset}: {reason}" if has_offset else f"{partition}: {reason}")
         self.partition = partition
         self.cause = cause
 

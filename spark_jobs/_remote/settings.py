@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
 
-from odradek.log._remote.opening import SETTING, open_store, options_in
+from odradek.log._remote.opening import PATIENCE_MS, SETTING, open_store, options_in
 from odradek.log._remote.store import Store
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import PROVIDERS, resolve
@@ -57,6 +57,6 @@ class StoreOptions:
         read = partial(resolve, self.properties, parse_properties)
         try:
             resolved = read()
-            return open_store(resolved[SETTING], options_in(resolved), reread=read)
+            return open_store(resolved[SETTING], options_in(resolved), reread=read, patience_ms=PATIENCE_MS)
         except ValueError as error:
             raise OptionError(str(error)) from None

@@ -19,7 +19,7 @@ from tests.support.commands import run
 from tests.support.polling import eventually
 from tests.support.release_data import read
 from tests.support.releases import TIERED_RELEASE, run_from, source_of
-from tests.support.replication import wait_in_sync
+from tests.support.replication import leader_of, wait_in_sync
 from tests.support.tiering import TIERED_TOPIC, folder_settings, local_start, objects_in, wait_tiered, write
 from tests.support.zookeeper import zookeeper_client
 
@@ -134,8 +134,8 @@ class Site:
 
 @pytest.fixture
 def site(make_cluster, tmp_path):
-    def make(brokers=1):
-        settings = folder_settings(tmp_path / "store") | SETTINGS
+    def make(brokers=1, **more):
+        settings = folder_settings(tmp_path / "store") | SETTINGS | more
         return Site(make_cluster(["odradek"] * brokers, settings=settings), tmp_path / "store")
 
     return make
@@ -194,6 +194,52 @@ def test_zookeeper_from_before_the_topic_was_tiered_and_its_retention_raised(sit
     assert it.fill().stored() == it.values
     it.configure(retention_ms="1")
     eventually(lambda: not set(data) & set(it.data()))
+
+
+def first_offsets(it):
+    return [wire.fetch(broker, TOPIC, 0, replica_id=-2).log_start_offset for broker in it.cluster.brokers]
+
+
+@pytest.mark.parametrize("is_disabled_again", [False, True])
+def test_zookeeper_from_when_tiering_was_disabled(site, is_disabled_again):
+    it = site(2).create()
+    eventually(lambda: objects_in(it.store))
+    it.configure(remote_storage_enable="false", remote_log_delete_on_disable="true")
+    eventually(lambda: b'"was_cut":true' in it.manifest.read_bytes())
+    backup = it.znodes()
+    it.configure(remote_storage_enable="true")
+    data = it.fill().data()
+    it.cluster.stop()
+    it.restore(backup)
+    it.cluster.start()
+    assert "remote.storage.enable is false, and was true" in it.remote(*it.advice("accept")).out
+    assert it.keeps(data)
+    assert (first_offsets(it), it.stored()) == ([0, 0], it.values)
+    if is_disabled_again:
+        it.follow_advice("accept", "--force")
+        eventually(lambda: not it.data() and all(first_offsets(it)))
+        return
+    it.configure(remote_storage_enable="true")
+    eventually(lambda: "as before" in it.health().out)
+    it.follow_advice("accept", "--force")
+    wait_in_sync(it.cluster, TOPIC)
+    assert it.fill(it.cluster.brokers[leader_of(it.cluster, TOPIC, 0)]).stored() == it.values
+
+
+def test_a_restored_retention_spares_a_log_that_has_all_its_records(site):
+    it = site(**{"log.retention.check.interval.ms": "100", "log.initial.task.delay.ms": "0"})
+    it.create({"segment.bytes": "16384", "retention.ms": "1"})
+    backup = it.znodes()
+    it.configure(remote_storage_enable="true", retention_ms="-1")
+    data = eventually(it.fill(is_tiered=False).data)
+    it.first.stop()
+    it.restore(backup)
+    it.restart()
+    eventually(lambda: "the topic is not tiered" in it.health().out)
+    assert (it.keeps(data), first_offsets(it)) == (True, [0])
+    it.configure(remote_log_delete_on_disable="true")
+    it.follow_advice("accept", "--force")
+    eventually(lambda: all(first_offsets(it)))
 
 
 @pytest.mark.parametrize("lost", [["manifests"], ["manifests", "intents"]], ids="+".join)

@@ -19,7 +19,7 @@ from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import GAPS_ADVICE, Source, SourcePartition, find_topic, read_source
 from odradek.cli._remote.stores import opened, store_settings, target_settings
 from odradek.cli._remote.target import TIERED, Target, check_retention, while_closed
-from odradek.cli._remote.verification import DAMAGED, MISSING, UNLISTED, Report
+from odradek.cli._remote.verification import ARCHIVED, DAMAGED, MISSING, UNLISTED, Report
 from odradek.cli.client import F, bootstrap_option, cluster
 from odradek.cli.config_texts import config_value, key_value
 from odradek.cli.option_types import Seconds
@@ -65,7 +65,7 @@ def verify(
     """Read every object that the manifests list, and verify its checksums. Default: all topics.
 
     It changes nothing, needs no broker, and may run while brokers upload and delete. The exit code is 1 if an object
-    is missing or damaged. Unlisted objects are normal while an upload or a deletion is in progress.
+    is missing, damaged or archived. Unlisted objects are normal while an upload or a deletion is in progress.
     """
     seen: set[str] = set()
     totals: Counter[str] = Counter()
@@ -82,7 +82,8 @@ def verify(
         chosen = "" if cluster_id is None else f" of cluster {cluster_id}"
         raise CommandError(f"the store {store} has no manifests{chosen}; check the URL, or wait for the first upload")
     summary = ", ".join(f"{totals[kind]} {kind}" for kind in ("intact", MISSING, DAMAGED, UNLISTED))
-    if totals[MISSING] or totals[DAMAGED] or (strict and totals[UNLISTED]):
+    summary += f", {totals[ARCHIVED]} {ARCHIVED}" if totals[ARCHIVED] else ""
+    if totals[MISSING] or totals[DAMAGED] or totals[ARCHIVED] or (strict and totals[UNLISTED]):
         raise CommandError(f"the verification failed; objects: {summary}")
     note(f"Objects: {summary}.")
 

@@ -10,13 +10,10 @@ from pathlib import Path
 
 from odradek.cli.config_texts import properties
 from odradek.client.errors import CommandError
-from odradek.log._remote.opening import SETTING, open_store, options_in
+from odradek.log._remote.opening import PATIENCE_MS, SETTING, open_store, options_in
 from odradek.log._remote.store import Store, StoreError
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import is_provider_key, resolve
-
-_PATIENCE_MS = 60_000
-"""With a store that asks to slow down. Unlike a broker's task, a command is not repeated by itself."""
 
 
 def store_settings(url: str | None, file: Path | None) -> dict[str, str]:
@@ -58,7 +55,7 @@ def opened(settings: Mapping[str, str]) -> Iterator[Store]:
         raise CommandError(f"specify the store's URL with --store, or as {SETTING} in --store-config", exit_code=2)
     read = partial(resolve, {key: text for key, text in settings.items() if key != SETTING}, parse_properties)
     try:
-        store = open_store(settings[SETTING], options_in(read()), reread=read, patience_ms=_PATIENCE_MS)
+        store = open_store(settings[SETTING], options_in(read()), reread=read, patience_ms=PATIENCE_MS)
     except ValueError as error:
         raise CommandError(f"{error}{_folder_hint(settings[SETTING])}", exit_code=2) from None
     with contextlib.closing(store):

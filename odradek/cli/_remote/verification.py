@@ -16,11 +16,12 @@ from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.manifest_format import load, load_displaced
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.rebuilding import unexplained, why_outdated
-from odradek.log._remote.store import Damaged, NotFound, Store
+from odradek.log._remote.store import Archived, Damaged, NotFound, Store
 
 T = TypeVar("T")
 
-MISSING, DAMAGED, UNLISTED = "missing", "damaged", "unlisted"
+MISSING, DAMAGED, UNLISTED, ARCHIVED = "missing", "damaged", "unlisted", "archived"
+_UNREAD = "not checked; restore it to a readable storage class"
 _UNEXPLAINED = "no recorded decision explains it, so the brokers keep it"
 
 
@@ -64,6 +65,12 @@ def verify(store: Store, cluster_id: str, topics: Collection[str] = ()) -> Itera
             yield report
 
 
+def _finding(error: NotFound | Damaged | Archived, key: str, detail: str) -> Finding:
+    if isinstance(error, Archived):
+        return Finding(ARCHIVED, error.key, _UNREAD)
+    return Finding(MISSING if isinstance(error, NotFound) else DAMAGED, key, detail)
+
+
 class _Partition:
     def __init__(self, store: Store, place: Place) -> None:
         self._store = store
@@ -81,14 +88,14 @@ class _Partition:
             if report.manifest is None:
                 self._without_manifest(present)
                 return report
-            outdated = why_outdated(self._store, place)
+            outdated = self._why_outdated()
             suspected = {segment: found for segment in segments if (found := self._check(segment))}
             # Retention drops a segment from the manifest before it deletes the objects.
             latest, current = self._listed()
             if outdated and latest is not None:  # or the topic is being deleted
                 report.findings.append(Finding(DAMAGED, place.manifest_key, outdated))
-        except Damaged as error:
-            report.findings.append(Finding(DAMAGED, place.manifest_key, str(error)))
+        except (Archived, Damaged) as error:
+            report.findings.append(_finding(error, place.manifest_key, str(error)))
             return report
         report.findings += (finding for segment in current for finding in suspected.get(segment, ()))
         # The objects of a segment cannot be named if it is new, or if its index is unreadable.
@@ -104,9 +111,17 @@ class _Partition:
     def _intent(self) -> Intent:
         try:
             return load_intent(self._store, self._place).intent if self._place.topic else Intent()
-        except Damaged as error:
-            self._report.findings.append(Finding(DAMAGED, self._place.intent_key, str(error)))
+        except (Archived, Damaged) as error:
+            self._report.findings.append(_finding(error, self._place.intent_key, str(error)))
             return Intent()
+
+    def _why_outdated(self) -> str | None:
+        try:
+            return why_outdated(self._store, self._place)
+        except Archived as error:
+            if (finding := _finding(error, error.key, "")) not in self._report.findings:
+                self._report.findings.append(finding)
+            return None
 
     def _listed(self) -> tuple[Manifest | None, list[Segment]]:
         """The manifest, and its segments with those that an unclean election has displaced."""
@@ -134,9 +149,9 @@ class _Partition:
             self._expected.add(key)
             try:
                 result = read()
-            except (NotFound, Damaged) as error:
+            except (NotFound, Damaged, Archived) as error:
                 offsets = f"in the segment of offsets {segment.base_offset} to {segment.end_offset - 1}"
-                findings.append(Finding(MISSING if isinstance(error, NotFound) else DAMAGED, key, offsets))
+                findings.append(_finding(error, key, offsets))
                 return None
             self._report.objects += 1
             return result

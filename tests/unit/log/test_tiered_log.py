@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log._remote.retention import delete_uploaded_segments
+from odradek.log._remote.retention import delete_uploaded_segments, leave_store
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptSnapshotError, LogError, OffsetMovedError, OffsetOutOfRangeError
 from odradek.log.files.checkpoint import START_CHECKPOINT
@@ -256,7 +256,7 @@ def test_a_log_that_becomes_tiered_while_its_broker_is_down_keeps_its_start(tmp_
 
 
 @pytest.mark.parametrize("while_running", [True, False])
-def test_disabling_moves_the_log_start_to_the_local_start(tmp_path: Path, while_running: bool) -> None:
+def test_disabling_moves_the_log_start_once_the_store_has_confirmed_it(tmp_path: Path, while_running: bool) -> None:
     harness = Harness(tmp_path, TIERED)
     log = fill(harness.open())
     delete_uploaded_segments(log, lambda: 4)
@@ -265,6 +265,9 @@ def test_disabling_moves_the_log_start_to_the_local_start(tmp_path: Path, while_
     else:
         harness.stop(log)
         log = Harness(tmp_path, DISABLED).open()
+    assert (starts(log), log.config.remote_storage_enable) == ((0, 4), True)
+    leave_store(log, log.config)
+    assert log.config == DISABLED
     assert (starts(log), log.leader_epoch_cache.earliest_entry) == ((4, 4), (2, 4))
     harness.stop(log)
     assert starts(harness.open()) == (4, 4)

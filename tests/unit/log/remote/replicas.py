@@ -70,7 +70,7 @@ class Replica:
         return True
 
     def configure(self, **settings):
-        self.log.update_config(replace(self.log.config, **settings))
+        self.log.update_config(replace(self.log.config._given or self.log.config, **settings))
 
     def write(self, *sizes):
         """Closed segments of so many batches. A record's value names its epoch and offset."""

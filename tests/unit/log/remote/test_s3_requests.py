@@ -15,7 +15,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.cli._remote.stores import opened, store_settings
 from odradek.log._remote.opening import SETTING, open_store
 from odradek.log._remote.probe import UnsuitableStore, probe
-from odradek.log._remote.store import Conflict, NotFound, StoreError
+from odradek.log._remote.store import Archived, Conflict, NotFound, StoreError
 from odradek.spark_jobs._remote.settings import StoreOptions
 
 KEYS = {"access.key.id": "HIDDEN-id", "secret.access.key": "HIDDEN-secret"}
@@ -114,6 +114,8 @@ def test_a_404_that_is_not_about_the_key_is_an_outage(server, send, answer):
     [
         ("get", error(404, "NoSuchKey"), NotFound),
         ("get_range", error(404, "NoSuchKey"), NotFound),
+        ("get", error(403, "InvalidObjectState"), Archived),
+        ("get_range", error(403, "InvalidObjectState"), Archived),
         ("replace", error(404, "NoSuchKey"), Conflict),
         ("replace", error(412, "PreconditionFailed"), Conflict),
         ("replace", error(409, "ConditionalRequestConflict"), Conflict),
@@ -172,7 +174,54 @@ def test_a_listing_that_fails_after_its_first_page_does_not_pass_for_complete(se
     page = f"<ListBucketResult><Contents>{entry}</Contents><NextContinuationToken>t</NextContinuationToken>"
     first = 200, f"{page}</ListBucketResult>".encode()
     server.answer = lambda _: first if len(server.seen) == 1 else error(503, "SlowDown")
-    assert "SlowDown" in str(outage(REQUESTS["keys"], server.open(patience_ms=60_000)))
+    assert "SlowDown" in str(outage(REQUESTS["keys"], server.open()))
+
+    server.seen.clear()
+    last = 200, f"<ListBucketResult><Contents>{entry.replace('a/b', 'a/c')}</Contents></ListBucketResult>".encode()
+    server.answer = lambda request: (
+        first
+        if len(server.seen) == 1
+        else last
+        if "start-after=pre%2Ffix%2Fa%2Fb" in request.path
+        else error(503, "SlowDown")
+    )
+    assert REQUESTS["keys"](server.open(patience_ms=60_000)) == ["a/b", "a/c"]
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        None,
+        (
+            200,
+            b"<DeleteResult><Error><Key>pre/fix/a/b</Key><Code>SlowDown</Code><Message>.</Message></Error></DeleteResult>",
+        ),
+    ],
+    ids=["connection", "key"],
+)
+def test_a_command_also_waits_if_a_connection_or_a_single_key_is_refused(server, answer):
+    server.answer = lambda request: answer if len(server.seen) <= 7 else success(request)
+    REQUESTS["delete"](server.open(patience_ms=60_000))
+    assert len(server.seen) == 8
+
+
+@pytest.mark.parametrize("name", ["put", "create", "replace", "delete"])
+@pytest.mark.parametrize("refusal", [error(400, "InvalidArgument"), error(501, "NotImplemented")], ids=["400", "501"])
+def test_a_server_that_refuses_the_checksum_header_is_named_and_used_without_it(server, caplog, name, refusal):
+    server.answer = lambda request: refusal if "x-amz-checksum-sha256" in request.headers else success(request)
+    store = server.open()
+    REQUESTS[name](store)
+    server.seen.clear()
+    REQUESTS[name](store)
+    assert (len(server.seen), caplog.text.count("refuses the checksum header")) == (1, 1)
+
+
+def test_a_server_that_has_taken_the_checksum_header_keeps_getting_it(server):
+    store = server.open()
+    REQUESTS["put"](store)
+    server.answer = lambda _: error(400, "BadDigest")
+    outage(REQUESTS["put"], store)
+    assert ["x-amz-checksum-sha256" in headers for _, _, headers in server.seen] == [True, True]
 
 
 @pytest.mark.parametrize("name", ["put", "create", "replace", "delete"])
