@@ -2,6 +2,7 @@
 
 - A server gets its share of the session timeout to accept the session, not all of it.
 - A server that sends nothing for two thirds of the session timeout is dropped, however much is sent to it.
+- A name that resolves slowly does not delay the other servers.
 - After a lost connection the other servers are tried first.
 - A server's refusal of an unknown request ends the connection, not the session.
 - Watches survive a reconnect, and those that missed a change fire.
@@ -20,12 +21,12 @@ from kazoo.protocol import connection, serialization
 from kazoo.protocol.states import Callback
 from kazoo.retry import ForceRetryError
 
+from odradek.controller.zk._resolver import Address as Address
+from odradek.controller.zk._resolver import Resolver
 from odradek.controller.zk.handlers import Change
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.watches import Watches, WatchKind
-
-Address = tuple[str, str, int]
-"""Host name, IP address and port."""
+from odradek.timer.chance import SystemChance
 
 # Event type: the change that it reports, and the watches that it uses up.
 _EVENTS = {
@@ -68,6 +69,7 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
         self._on_change = on_change
         self._on_connected = on_connected
         self._server_count = len(client.hosts)
+        self._resolver = Resolver(client.hosts, original.logger)
         self._min_shares = 1
         self._last_server: Address = ("", "", 0)
         self._established = False
@@ -80,12 +82,11 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
 
     def _expand_client_hosts(self) -> list[Address]:
         with self.handler.waiting_for_network():
-            addresses: list[Address] = super()._expand_client_hosts()
+            addresses = self._resolver.addresses(must_stop=self.retry_sleeper.interrupt)
         self._server_count = max(len(addresses), len(self.client.hosts))
         host, ip, port = self._last_server
-        return sorted(
-            addresses, key=lambda each: ((each[1], each[2]) == (ip, port), (each[0], each[2]) == (host, port))
-        )
+        lot = SystemChance().randrange if self.client.randomize_hosts else lambda _: 0
+        return sorted(addresses, key=lambda it: (it[1:] == (ip, port), (it[0], it[2]) == (host, port), lot(1 << 30)))
 
     def _connect_attempt(self, host: str, hostip: str, port: int, retry: Any) -> object:
         self._established = False

@@ -108,6 +108,7 @@ SOURCES = {
     "odradek/dev/processes.py": 1,  # free ports
     "odradek/dev/_faults/chaos.py": 1,
     "controller/zk/embedded/service.py": 1,
+    "controller/zk/kazoo_connection.py": 1,  # the order of the servers
     "spark_jobs/sink.py": 1,  # an executor's task
     "spark_jobs/tables/_memory.py": 1,  # the names of parts
     "spark_jobs/tables/formats.py": 2,  # tell apart the attempts and the notes of two runs
