@@ -18,6 +18,7 @@ from typing import NamedTuple, TypeVar
 from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.errors import CorruptSnapshotError, LogError
 from odradek.log.files.spare_descriptors import open_with_spare
+from odradek.log.producers._first_batches import FirstBatches
 from odradek.log.producers.producer_entry import (
     BatchMetadata,
     CompletedTxn,
@@ -105,6 +106,7 @@ class ProducerStateManager:
     __slots__ = (
         "_clock",
         "_entries",
+        "_first_batches",
         "_last_snapshot_offset",
         "_snapshots",
         "_unstable",
@@ -130,8 +132,9 @@ class ProducerStateManager:
         self._clock = clock
         self._last_snapshot_offset = 0
         self._entries: dict[int, ProducerStateEntry] = {}
-        # Both made when there is the first of them: thousands of logs never have any.
+        # Made when there is the first of them: thousands of logs never have any.
         self._unstable: UnstableTransactions | None = None
+        self._first_batches: FirstBatches | None = None
         self._verifications: dict[int, VerificationState] | None = None
         self._snapshots = list_snapshots(directory) if watched(os.path.isdir, directory) else []
         self.is_durable = False
@@ -201,6 +204,15 @@ class ProducerStateManager:
         return timestamp > 0 and now_ms - timestamp > limit
 
     # ---- appending
+
+    def check_first_batch(self, batch: RecordBatch) -> None:
+        """For a client's batch of an unknown producer, with its offset. Raises `EarlierBatchExpectedError`."""
+        is_log_new, sequence = batch.base_offset == 0, batch.base_sequence
+        if self._first_batches is None and is_log_new and sequence:
+            self._first_batches = FirstBatches()
+        if self._first_batches is not None:
+            now_ms = self._clock.monotonic_ms()
+            self._first_batches.check(batch.producer_id, batch.producer_epoch, sequence, now_ms, is_log_new=is_log_new)
 
     def continued_entry(
         self, producer_id: int, epoch: int, sequence: int, is_transactional: bool = False

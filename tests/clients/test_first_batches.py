@@ -1,0 +1,127 @@
+"""Idempotent producers of each client on a partition that has never held a record: a new one, or a recreated one."""
+
+import asyncio
+import subprocess
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import aiokafka
+import confluent_kafka
+import kafka as kafka_python
+import pytest
+
+import odradek
+from odradek.client._producer import Producer, ProducerSettings
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from tests.client.topics import batch
+from tests.reference import kafka
+from tests.support import wire
+from tests.support.cluster import CLOCK
+from tests.support.commands import run
+from tests.support.polling import eventually
+from tests.support.release_data import read
+
+pytestmark = pytest.mark.long
+
+BEFORE, AFTER = [b"a", b"b", b"c"], [b"d", b"e", b"f"]
+
+
+@pytest.fixture(scope="module")
+def dev():
+    with odradek.Cluster(1, {"auto.create.topics.enable": "false"}) as cluster:
+        yield cluster
+
+
+@contextmanager
+def java(bootstrap, topic):
+    source = str(Path(__file__).with_name("java") / "Sender.java")
+    command = kafka.java_command(kafka.require(), source, bootstrap, topic, tool=True)
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+
+        def send(values):
+            process.stdin.write(b" ".join(values) + b"\n")
+            assert b"sent\n" in process.stdout
+
+        yield send
+
+
+@contextmanager
+def librdkafka(bootstrap, topic):
+    settings = {"enable.idempotence": True, "batch.num.messages": 1, "message.timeout.ms": 30_000}
+    producer, errors = confluent_kafka.Producer({"bootstrap.servers": bootstrap, **settings}), []
+
+    def send(values):
+        for value in values:
+            producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error))
+        assert (producer.flush(60), any(errors)) == (0, False), errors
+
+    yield send
+
+
+@contextmanager
+def kafkapython(bootstrap, topic):
+    with closing(kafka_python.KafkaProducer(bootstrap_servers=bootstrap, enable_idempotence=True, batch_size=1)) as it:
+        yield lambda values: [each.get(60) for each in [it.send(topic, value) for value in values]]
+
+
+@contextmanager
+def aio(bootstrap, topic):
+    async def start():
+        producer = aiokafka.AIOKafkaProducer(bootstrap_servers=bootstrap, enable_idempotence=True)
+        await producer.start()
+        return producer
+
+    async def send(values):
+        await asyncio.wait_for(asyncio.gather(*[await producer.send(topic, value) for value in values]), 60)
+
+    with asyncio.Runner() as runner:
+        producer = runner.run(start())
+        try:
+            yield lambda values: runner.run(send(values))
+        finally:
+            runner.run(producer.stop())
+
+
+@contextmanager
+def ours(bootstrap, topic):
+    with (
+        closing(ClusterClient(bootstrap, "test", CLOCK)) as client,
+        closing(Producer(client, CLOCK, ProducerSettings())) as producer,
+    ):
+        yield lambda values: (producer.send(TopicPartition(topic, 0), map(batch, values)), producer.flush())
+
+
+every_client = pytest.mark.parametrize("client", [java, librdkafka, kafkapython, aio, ours])
+
+
+def create(dev, topic):
+    eventually(lambda: run("topics", "create", topic, "--partitions", "1", "-b", dev.bootstrap_servers).code == 0)
+    return topic
+
+
+def stored(dev, topic):
+    return [value for _, _, value in read(dev.bootstrap_servers, topic)]
+
+
+@every_client
+def test_a_first_batch_that_fails_once_is_not_overtaken(dev, client):
+    topic = create(dev, wire.fresh_name())
+    failing = dev.inject("Produce", error="NOT_LEADER_OR_FOLLOWER", delay=0.5, topic=topic)
+    with failing, client(dev.bootstrap_servers, topic) as send:
+        send(BEFORE)
+    assert stored(dev, topic) == BEFORE
+
+
+@every_client
+@pytest.mark.parametrize("fails_once", [False, True])
+def test_a_running_producer_survives_the_recreation_of_its_topic(dev, client, fails_once):
+    topic = create(dev, wire.fresh_name())
+    with client(dev.bootstrap_servers, topic) as send:
+        send(BEFORE)
+        assert run("topics", "delete", topic, "-b", dev.bootstrap_servers).code == 0
+        create(dev, topic)
+        if fails_once:
+            dev.inject("Produce", error="REQUEST_TIMED_OUT", delay=0.5, topic=topic)
+        send(AFTER)
+    assert stored(dev, topic) == AFTER
