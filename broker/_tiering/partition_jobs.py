@@ -17,7 +17,8 @@ from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.task_metrics import TaskMetrics
 from odradek.broker.replication._availability import is_free
-from odradek.broker.replication._completeness import StoreWait
+from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.state import StoreWait, awaits_store
 from odradek.broker.replication.partition import Partition
 from odradek.log._remote.intent import load_intent
 from odradek.log._remote.local_segments import roll_if_due
@@ -108,7 +109,7 @@ class PartitionJobs:
             self.leadership = None if log is None else self._new_leadership(log, epoch)
         log = partition.log
         is_tiered = log is not None and _is_tiered(log.config)
-        if (leadership := self.leadership) is not None and partition._is_withheld:
+        if (leadership := self.leadership) is not None and awaits_store(partition.replica.state):
             if leadership is not before:
                 self._shared.looks.pool.schedule(self._look)
             since_ms = self._leads_since_ms
@@ -135,7 +136,7 @@ class PartitionJobs:
         return self._copying.problem or self._expiring.problem or damage
 
     def _new_leadership(self, log: PartitionLog, epoch: int) -> Leadership:
-        partition, own, tp = self.partition, self.partition._completeness, self.partition.topic_partition
+        partition, replica, tp = self.partition, self.partition.replica, self.partition.topic_partition
         self._leads_since_ms = partition.environment.clock.monotonic_ms()
 
         def holds() -> bool:
@@ -148,7 +149,8 @@ class PartitionJobs:
                 start = max(log.recorded_start, manifest.log_start_offset)
                 partition.start_after_remote(manifest.end_offset, start, manifest.epochs, snapshot, salvages=salvages)
                 log.maybe_assign_epoch_start_offset(epoch, manifest.end_offset)
-                partition.leader_epoch_start_offset = own.led_from = manifest.end_offset
+                partition.leader_epoch_start_offset = manifest.end_offset
+                replica.take(events.StoreAdopted(manifest.end_offset))
             partition.environment.delayed.check_all(tp)
             return True
 
@@ -156,36 +158,43 @@ class PartitionJobs:
             with partition.lock:
                 if holds():
                     is_served = is_ready or _has_left_store(log)
-                    partition._await_store(StoreWait.NONE if is_served else StoreWait.UNTIL_COMPARED)
+                    replica.take(events.StoreCompared(StoreWait.NONE if is_served else StoreWait.UNTIL_COMPARED))
 
         def ask_for_epoch(wanted: int) -> None:
             with partition.lock:
-                own.wanted_epoch = wanted if holds() else -1
+                replica.take(events.EpochNeeded(wanted if holds() else -1))
             partition.environment.report(partition)
 
         describe, generation = partial(self._shared.describe, tp.topic), partial(self._shared.generation, tp)
-        return Leadership(log, epoch, holds, adopt, describe, serve, ask_for_epoch, generation, own.unclean_epoch)
+        unclean_epoch = replica.state.unclean_epoch
+        return Leadership(log, epoch, holds, adopt, describe, serve, ask_for_epoch, generation, unclean_epoch)
 
     def _end_wait(self, leadership: Leadership, longest: StoreWait) -> None:
         """Take requests without the store's word, unless the replica has to wait longer than `longest`."""
         with self.partition.lock:
-            if leadership.holds() and self.partition._completeness.store_wait <= longest:
-                self.partition._await_store(StoreWait.NONE)
+            if leadership.holds() and self.partition.replica.state.store_wait <= longest:
+                self.partition.replica.take(events.StoreCompared(StoreWait.NONE))
 
     def _end_first_attempt(self) -> None:
         leadership = self._attempted_for
-        if leadership is not None and leadership is self._looked_for and self.partition._is_withheld:
+        if leadership is not None and leadership is self._looked_for and awaits_store(self.partition.replica.state):
             self._end_wait(leadership, StoreWait.ONE_ATTEMPT)
 
     def _look(self) -> Iterator[float]:
         """A leader that ends before the store waits for its comparison, however late that comes or often it fails."""
         partition, leadership = self.partition, self.leadership
         # After an unclean election, the log wins over the store.
-        if leadership is not None and partition._is_withheld and leadership.unclean_epoch < leadership.epoch:
+        if (
+            leadership is not None
+            and awaits_store(partition.replica.state)
+            and leadership.unclean_epoch < leadership.epoch
+        ):
             end = self._uploaded_end(leadership.log)
             if leadership.log.log_end_offset < end:
                 with partition.lock:
-                    if leadership.holds() and partition._is_withheld:  # then its task has yet to end the wait
+                    if leadership.holds() and awaits_store(
+                        partition.replica.state
+                    ):  # then its task has yet to end the wait
                         leadership.serve(False)
         self._looked_for = leadership
         self._end_first_attempt()

@@ -10,6 +10,7 @@ from odradek.broker._tiering.partition_jobs import FirstLooks, PartitionJobs, Sh
 from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.task_metrics import Figures, TaskMetrics, figures_of
+from odradek.broker.replication._replica.state import awaits_store
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.log._remote.layout import manifests_prefix
@@ -110,7 +111,11 @@ class RemoteTasks:
             log = partition.log
             if log is None or log.topic_id is None:
                 continue
-            is_known = partition in before or partition._is_withheld or log.topic_partition.topic in self._stored_topics
+            is_known = (
+                partition in before
+                or awaits_store(partition.replica.state)
+                or log.topic_partition.topic in self._stored_topics
+            )
             if is_known or log.config.remote_storage_enable or log.config.remote_log_delete_on_disable:
                 jobs = current[partition] = before.get(partition) or PartitionJobs(partition, shared)
                 places.add(shared.remote_logs.place_of(log))

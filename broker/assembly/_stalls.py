@@ -28,9 +28,8 @@ def watch_disks(
     timeout_ms = context.config.get_int("odradek.disk.stall.timeout.ms")
     if timeout_ms < 0:
         return
-    stalled = StalledReplicas(
-        manager.partitions, context.metadata_cache, manager.delayed, scheduler, context.clock, manager.heard_reporter
-    )
+    assert manager.reporter is not None
+    stalled = StalledReplicas(manager.partitions, context.metadata_cache, manager.delayed, scheduler, manager.reporter)
     disks.watch(manager.log_manager.live_log_dirs, timeout_ms, context.workers)
     disks.crews += [server.relieve, context.workers.relieve]
     disks.listeners += [stalled.on_check, gate.on_check, partial(_release_brokers, disks, server)]

@@ -86,7 +86,7 @@ def make_replica_manager(
     partitions = Partitions(metadata_cache.contains)
     replica_metrics = ReplicaMetrics(metrics, partitions.has_topic)
     traffic = ReplicaTraffic(partitions, ReplicationThrottles(config, clock, metrics), replica_metrics)
-    reporter = Reporter(config.broker_id, broker_epoch, channel)
+    reporter = Reporter(config.broker_id, broker_epoch, channel, scheduler)
     report = reporter.report
     set_aside = metrics.meter("kafka.server", "ReplicaManager", "RecordsSetAsidePerSec").mark
     peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap))
@@ -112,7 +112,7 @@ def make_replica_manager(
         report=report,
     )
     _connect_replicas(manager, peers, workers)
-    manager._reporter = reporter
+    manager.reporter = reporter
     manager.fetchers._directory_number = partial(_directory_number, log_manager)
     return manager
 

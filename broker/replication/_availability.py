@@ -83,13 +83,6 @@ def lock_for_read(partition: Partition, *, is_follower: bool) -> None:
             raise Busy
 
 
-def must_stay_out(partition: Partition | None) -> bool:
-    """A stalled replica that has left the ISR must not join again. One that the controller has kept goes on."""
-    if partition is None or (log := partition.log) is None:
-        return True
-    return log.env.disks[log.parent_dir].state.is_stalled and not partition._completeness.is_listed
-
-
 def is_free(partition: Partition) -> bool:
     """Wait for its locks; False if a call that a disk does not answer keeps one."""
     log = partition.log

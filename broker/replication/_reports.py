@@ -8,6 +8,7 @@ from contextlib import suppress
 from functools import partial
 
 from odradek.broker.replication._availability import is_free, when_free
+from odradek.broker.replication._replica.state import awaits_controller, must_describe_log, needs_epoch, resigns
 from odradek.broker.replication.isr.alter_partition import Channel
 from odradek.broker.replication.partition import Partition
 from odradek.log.errors import StorageError
@@ -28,26 +29,25 @@ from odradek.network.protocol._replica_tags import (
 )
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest
+from odradek.timer.scheduler import Scheduler
 
 _EPOCHS = 8
+_REPEAT_MS = 1_000
 
 
-def reports_of(broker_epoch: int, asked: Iterable[tuple[Partition, int]]) -> Reports:
-    """For partitions, each with the leader epoch that the controller knows. A healthy one needs no report."""
+def reports_of(broker_epoch: int, asked: Iterable[Partition]) -> Reports:
+    """A healthy replica needs none."""
     reports, min_isrs = Reports(broker_epoch=broker_epoch), {}
-    for partition, leader_epoch in asked:
-        log, own = partition.log, partition._completeness
+    for partition in asked:
+        log, state, (topic, number) = partition.log, partition.replica.state, partition.topic_partition
         if log is not None:
-            min_isrs[partition.topic_partition.topic] = log.config.min_insync_replicas
-        if own.wanted_epoch > leader_epoch and partition.is_leader:
-            topic, number = partition.topic_partition
-            reports.epochs.append(
-                EpochWish(topic=topic, partition=number, leader_epoch=leader_epoch, wanted=own.wanted_epoch)
-            )
-        is_leaderless = partition.leader_id is None or partition.leader_id < 0
-        if is_leaderless or own.dispute is not None or own.resigns or (own.doubt and own.guidance.has_eligible):
+            min_isrs[topic] = log.config.min_insync_replicas
+        if needs_epoch(state):
+            wish = EpochWish(topic=topic, partition=number, leader_epoch=state.leader_epoch, wanted=state.wanted_epoch)
+            reports.epochs.append(wish)
+        if must_describe_log(state):
             with partition.lock:
-                reports.replicas.append(_report(partition, leader_epoch))
+                reports.replicas.append(_report(partition))
     reports.topics = [TopicMinIsr(topic=topic, min_isr=count) for topic, count in min_isrs.items()]
     return reports
 
@@ -58,9 +58,10 @@ def add_reports(reports: Reports, more: Reports) -> None:
     reports.epochs += more.epochs
 
 
-def _report(partition: Partition, leader_epoch: int) -> Report:
-    log, own, (topic, number) = partition.log, partition._completeness, partition.topic_partition
-    report = Report(topic=topic, partition=number, leader_epoch=leader_epoch, doubt=Doubt.LOST, resigns=own.resigns)
+def _report(partition: Partition) -> Report:
+    log, own, (topic, number) = partition.log, partition.replica.state, partition.topic_partition
+    report = Report(topic=topic, partition=number, leader_epoch=own.leader_epoch, doubt=Doubt.LOST)
+    report.resigns = resigns(own)
     if log is None:
         return report
     start, end = log.log_start_offset, log.log_end_offset
@@ -92,66 +93,69 @@ def _epoch_at(log: PartitionLog, offset: int) -> int:
 
 
 class Reporter:
-    """Sends reports in an AlterPartition request without partitions, one request at a time. Thread-safe.
+    """Tells the controller the state of replicas, and repeats that until the controller has acted. Thread-safe.
 
-    A report that a new controller misses is in the response to its first LeaderAndIsr.
+    Reports travel in an AlterPartition request without partitions, one request at a time.
     """
 
-    def __init__(self, broker_id: int, broker_epoch: Callable[[], int], channel: Channel) -> None:
+    def __init__(self, broker_id: int, broker_epoch: Callable[[], int], channel: Channel, scheduler: Scheduler) -> None:
+        self.is_heard = False
+        """Whether the controller takes reports."""
+        self.stalled: Callable[[], list[TopicPartition]] = list
+        """The replicas that ask to leave their ISRs for a stalled disk."""
         self._broker_id = broker_id
         self._broker_epoch = broker_epoch
         self._channel = channel
+        self._scheduler = scheduler
         self._lock = threading.Lock()
         self._due: dict[Partition, None] = {}
-        self._made: list[Reports] = []
+        self._repeated: dict[Partition, None] = {}
         self._stalled: list[TopicPartition] = []
-        self._in_flight = False
+        self._in_flight = self._will_repeat = False
 
-    def forward(self, reports: Reports) -> None:
-        """Send reports that have missed their response."""
-        with self._lock:
-            self._made.append(reports)
-        self._maybe_send()
-
-    def resign(self, stalled: list[TopicPartition]) -> None:
-        """Does not block. Replaces the partitions of an earlier call that has not been sent."""
-        with self._lock:
-            self._stalled = stalled
-        self._maybe_send()
-
-    def report(self, partition: Partition) -> None:
-        """Does not block. No doubt is sent to a controller that does not act on it."""
-        own = partition._completeness
-        if own.guidance.is_guarded or own.wanted_epoch > partition.leader_epoch:
+    def report(self, *partitions: Partition) -> None:
+        """Does not block."""
+        if self.is_heard:
             with self._lock:
-                self._due[partition] = None
+                self._due.update(dict.fromkeys(partitions))
             self._maybe_send()
+
+    def report_stall(self) -> None:
+        """Does not block. Stalls are sent with the repetitions, so a second lies between two reports of one."""
+        if not self._will_repeat:
+            self._repeat()
 
     def _maybe_send(self) -> None:
         with self._lock:
-            if self._in_flight or not (self._due or self._made or self._stalled):
+            if self._in_flight or not (self._due or self._stalled):
                 return
-            request = partial(self._request, self._due, self._made, self._stalled)
-            self._due, self._made, self._stalled, self._in_flight = {}, [], [], True
-        self._channel.send(ApiKey.ALTER_PARTITION, lambda _: request(), lambda _: self._on_response())
+            due, stalled, self._due, self._stalled, self._in_flight = self._due, self._stalled, {}, [], True
+        request = partial(self._request, due, stalled)
+        self._channel.send(ApiKey.ALTER_PARTITION, lambda _: request(), lambda _: self._on_response(due))
 
-    def _request(
-        self, due: Iterable[Partition], made: list[Reports], stalled: list[TopicPartition]
-    ) -> AlterPartitionRequest:
+    def _request(self, due: Iterable[Partition], stalled: list[TopicPartition]) -> AlterPartitionRequest:
         epoch, free = self._broker_epoch(), []
         for partition in due:
+            if partition.is_leader and partition.leader_epoch < partition.replica.state.leader_epoch:
+                continue  # its role is changing, and the response to that request has its report
             if is_free(partition):
-                free.append((partition, partition.leader_epoch))
-            else:  # the channel must stay free for the resignation
+                free.append(partition)
+            else:  # the channel must stay free for the others
                 when_free(partition, partial(self.report, partition))
-        reports = Reports(broker_epoch=epoch)
-        for each in (*made, reports_of(epoch, free)):
-            if each.broker_epoch == epoch:
-                add_reports(reports, each)
+        reports = reports_of(epoch, free)
         reports.stalled = [StalledReplica(topic=topic, partition=number) for topic, number in stalled]
         return AlterPartitionRequest(broker_id=self._broker_id, broker_epoch=epoch, unknown_tags=tags_of(reports))
 
-    def _on_response(self) -> None:
+    def _on_response(self, sent: dict[Partition, None]) -> None:
         with self._lock:
-            self._in_flight = False
+            self._repeated |= sent
+            is_scheduled, self._in_flight, self._will_repeat = self._will_repeat, False, True
+        if not is_scheduled:
+            self._scheduler.schedule_once("repeat-reports", self._repeat, _REPEAT_MS)
         self._maybe_send()
+
+    def _repeat(self) -> None:
+        stalled = self.stalled()
+        with self._lock:
+            sent, self._repeated, self._stalled, self._will_repeat = self._repeated, {}, stalled, False
+        self.report(*(each for each in sent if awaits_controller(each.replica.state)))

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
-from typing import Final, cast
+from typing import cast
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.replication._reports import Reporter
@@ -12,13 +11,10 @@ from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log._directory import Directory
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.replication.replica_manager")
-
-_REPEAT_MS: Final = 1_000
 
 
 def hosted_in(partitions: Partitions, directory: Directory) -> list[TopicPartition]:
@@ -41,10 +37,7 @@ def is_counted_on(partitions: Partitions, metadata: MetadataCache) -> bool:
 
 
 class StalledReplicas:
-    """`on_check` listens to the `DiskWatch`. Nothing here takes the lock of a partition, which a stuck call may hold.
-
-    `reporter` gives the way to a controller that takes reports, if there is one.
-    """
+    """`on_check` listens to the `DiskWatch`. Nothing here takes a partition's lock, which a stuck call may have."""
 
     def __init__(
         self,
@@ -52,29 +45,31 @@ class StalledReplicas:
         metadata: MetadataCache,
         delayed: DelayedOperations,
         scheduler: Scheduler,
-        clock: Clock,
-        reporter: Callable[[], Reporter | None],
+        reporter: Reporter,
     ) -> None:
         self._partitions = partitions
         self._metadata = metadata
         self._delayed = delayed
         self._scheduler = scheduler
-        self._clock = clock
         self._reporter = reporter
-        self._seen: list[tuple[bool, int]] = []
-        self._next_ms = 0
-        self._has_logged = False
+        self._seen: list[tuple[bool, bool, int]] = []
+        self._is_reported = False
+        reporter.stalled = self._leaving
 
     def on_check(self) -> None:
         directories = self._partitions.availability.disks.directories
-        seen, self._seen = self._seen, [(each.state.is_blocked, each.late_attempts) for each in directories]
-        if seen != self._seen:
+        now = [(each.state.is_blocked, each.state.is_stalled, each.late_attempts) for each in directories]
+        seen, self._seen = self._seen, now
+        if seen != now:
             self._scheduler.schedule_once("check-waiting-requests", self._check_waiting)
-        if not (stalled := [each for each in directories if each.state.is_stalled]):
-            self._has_logged = False
-        elif (now := self._clock.monotonic_ms()) >= self._next_ms and (reporter := self._reporter()) is not None:
-            self._next_ms = now + _REPEAT_MS
-            self._step_aside(stalled, reporter)
+            for partition in self._partitions.online():
+                partition.note_disk()
+        is_stalled = any(each.state.is_stalled for each in directories)
+        if is_stalled and not self._is_reported and (leaving := self._leaving()):
+            logger.warning("asking to leave the ISR of %s in a stalled directory", counted(len(leaving), "partition"))
+            self._is_reported = True
+            self._reporter.report_stall()
+        self._is_reported &= is_stalled
 
     def _check_waiting(self) -> None:
         """A stuck thread may have owed checks to other partitions, and a directory that is back has news."""
@@ -84,17 +79,16 @@ class StalledReplicas:
                 if self._partitions.availability.obstacle(partition.topic_partition) is None:
                     self._delayed.check_all(partition.topic_partition)
 
-    def _step_aside(self, stalled: list[Directory], reporter: Reporter) -> None:
-        found = {tp for directory in stalled for tp in hosted_in(self._partitions, directory)}
-        leaving = sorted(filter(self._can_leave, found))
+    def _leaving(self) -> list[TopicPartition]:
+        """From now on, these acknowledge no append that is under way."""
+        availability = self._partitions.availability
+        stalled = [each for each in availability.disks.directories if each.state.is_stalled and self._reporter.is_heard]
+        leaving = sorted(filter(self._can_leave, {tp for each in stalled for tp in hosted_in(self._partitions, each)}))
         if leaving:
-            self._partitions.availability.resign(leaving)
-            if not self._has_logged:
-                logger.warning(
-                    "asking to leave the ISR of %s in a stalled directory", counted(len(leaving), "partition")
-                )
-            self._has_logged = True
-            reporter.resign(leaving)
+            availability.resign(leaving)
+        else:
+            self._is_reported = False  # the reporter stops repeating
+        return leaving
 
     def _can_leave(self, tp: TopicPartition) -> bool:
         """Whether this broker is in the ISR beside another live one. The controller checks that again."""

@@ -19,7 +19,8 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER
-from odradek.broker.replication._completeness import GUARDED, UNGUARDED
+from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.state import GUARDED, UNGUARDED, may_lead
 from odradek.broker.replication._reports import add_reports, reports_of
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.isr.changes import _release_eligible
@@ -28,7 +29,7 @@ from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.log.errors import StorageError
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Doubt, Guidance, Reports, carried, is_tagged, tags_of
+from odradek.network.protocol._replica_tags import Guidance, Reports, carried, is_tagged, tags_of
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrPartitionError,
@@ -73,6 +74,8 @@ class _Part:
     takes_reports: bool
     reports: Reports
     errors: dict[tuple[bytes, TopicPartition], ErrorCode] = field(default_factory=dict)
+    asked: list[Partition] = field(default_factory=list)
+    """Those that the controller takes a report of."""
     leaders: list[Partition] = field(default_factory=list)
     newly_led: list[Partition] = field(default_factory=list)
     is_alone: bool = False
@@ -117,7 +120,8 @@ class RoleChanges:
                 return leader_and_isr_error(request, version, ErrorCode.STALE_CONTROLLER_EPOCH)
             manager.controller_epoch = request.controller_epoch
             manager.start_high_watermark_checkpoints()
-            manager._takes_reports = takes_reports
+            if manager.reporter is not None:
+                manager.reporter.is_heard = takes_reports
             told = list(leader_and_isr_states(request, version))
             errors = {(topic_id, tp): ErrorCode.NONE for topic_id, tp, _ in told}
             reports, applied = Reports(broker_epoch=request.broker_epoch), []
@@ -161,14 +165,14 @@ class RoleChanges:
         manager, errors, takes_reports = self._manager, part.errors, part.takes_reports
         leaders: list[_Change] = []
         followers: list[_Change] = []
-        asked: list[tuple[Partition, int]] = []
         for topic_id, tp, state in part.states:
             try:
                 change = self._classify(tp, topic_id, state, errors)
                 if (partition := manager.partitions.get(tp)) is not None:
                     if takes_reports and len(state.replicas) > 1:
-                        asked.append((partition, state.leader_epoch))
-                    self._take_guidance(partition, state, takes_reports)
+                        part.asked.append(partition)
+                    if state.leader_epoch >= partition.leader_epoch:
+                        partition.replica.take(self._told(partition, state, takes_reports))
             except Exception as error:
                 errors[(topic_id, tp)] = self._take_out(tp, error)
                 continue
@@ -181,7 +185,7 @@ class RoleChanges:
         on_leadership_change(part.leaders, new_followers)
         if manager._repairs is not None:
             manager._repairs.look_at(each.topic_partition for each in (*part.leaders, *new_followers))
-        part.reports = reports_of(part.reports.broker_epoch, asked)
+        part.reports = reports_of(part.reports.broker_epoch, part.asked)
         part.is_alone = takes_reports and any(_is_alone(change.state) for change in (*leaders, *followers))
 
     def _finish(self, part: _Part) -> None:
@@ -195,35 +199,27 @@ class RoleChanges:
     def _finish_late(self, part: _Part) -> None:
         """The controller has had its response. It learns of a storage error when the directory is reported."""
         self._finish(part)
-        if (part.reports.replicas or part.reports.epochs) and self._manager._reporter is not None:
-            self._manager._reporter.forward(part.reports)
+        for partition in part.asked:
+            self._manager.report(partition)
 
-    def _take_guidance(self, partition: Partition, state: LeaderAndIsrPartitionState, takes_reports: bool) -> None:
-        """Also in a leader epoch that is known: another controller may be telling it."""
-        if state.leader_epoch < partition.leader_epoch:
-            return
-        manager, own = self._manager, partition._completeness
-        is_listed = manager.broker_id in state.isr
-        with partition.lock:
-            own.guidance = (
-                (carried(state, Guidance) or GUARDED) if takes_reports and len(state.replicas) > 1 else UNGUARDED
-            )
-            own.unclean_epoch = max(own.unclean_epoch, own.guidance.unclean_epoch)
-            log = partition.log or manager.log_manager.get_log(partition.topic_partition)
-            if log is None:
-                if state.is_new and state.leader_epoch == 0 and is_listed:
-                    own.doubt = Doubt.NONE  # the partition has just been created
-                elif not is_listed:
-                    own.doubt = Doubt.LOST
-            elif log.config.compact and not is_listed and manager.broker_id in state.adding_replicas:
-                own.doubt = max(own.doubt, Doubt.UNSURE)  # compaction has not waited for a log of an earlier assignment
-            own.note_isr(is_listed=is_listed, leads=state.leader == manager.broker_id)
+    def _told(self, partition: Partition, state: LeaderAndIsrPartitionState, takes_reports: bool) -> events.Told:
+        me, finding = self._manager.broker_id, events.Finding.NOTHING
+        log = partition.log or self._manager.log_manager.get_log(partition.topic_partition)
+        if me in state.isr:
+            if log is None and state.is_new and state.leader_epoch == 0:
+                finding = events.Finding.CREATED
+        elif log is None:
+            finding = events.Finding.MISSING
+        elif log.config.compact and me in state.adding_replicas:
+            finding = events.Finding.REASSIGNED
+        guidance = (carried(state, Guidance) or GUARDED) if takes_reports and len(state.replicas) > 1 else UNGUARDED
+        return events.Told(state.leader_epoch, guidance, me in state.isr, state.leader == me, finding)
 
     def _leads(self, change: _Change) -> bool:
         partition = change.partition
         if change.state.leader != self._manager.broker_id:
             return False
-        if partition.is_leader or partition._completeness.may_lead:
+        if may_lead(partition.replica.state):
             return True
         logger.warning("%s: declining to lead, since this replica may have lost records", partition.topic_partition)
         return False

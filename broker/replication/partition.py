@@ -13,8 +13,9 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.replication._completeness import Completeness, StoreWait
-from odradek.broker.replication._replica.acknowledged import Acknowledged
+from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.machine import Replica
+from odradek.broker.replication._replica.state import Disk, StoreWait
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
@@ -45,10 +46,7 @@ class Partition:
     """Public attributes are for reading by others under `lock`, or as a hint without it."""
 
     __slots__ = (
-        "_completeness",
-        "_is_withheld",
         "_key",
-        "acknowledged",
         "adding_replicas",
         "assignment",
         "controller_epoch",
@@ -63,6 +61,7 @@ class Partition:
         "partition_epoch",
         "remote_replicas",
         "removing_replicas",
+        "replica",
         "topic_id",
         "topic_partition",
         "truncations",
@@ -86,9 +85,7 @@ class Partition:
         self.removing_replicas: tuple[int, ...] = ()
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
-        self._completeness = Completeness()
-        self.acknowledged = Acknowledged()
-        self._is_withheld = False  # a leader that refuses requests, because the remote store may be ahead of it
+        self.replica = Replica()
 
     # ------------------------------------------------------------------ facts about it
 
@@ -137,7 +134,7 @@ class Partition:
             if current_leader_epoch < self.leader_epoch:
                 raise ApiError(ErrorCode.FENCED_LEADER_EPOCH)
             raise ApiError(ErrorCode.UNKNOWN_LEADER_EPOCH)
-        if self.log is None or self._is_withheld or (require_leader and not self.is_leader):
+        if self.log is None or not (self.replica.takes_writes if require_leader else self.replica.may_serve):
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return self.log
 
@@ -163,13 +160,7 @@ class Partition:
                     self.remote_replicas[broker_id] = RemoteReplica(broker_id)
             log = self._ensure_log(topic_id, is_new=state.is_new)
             keep_gap(log)  # what a leader does not have, nobody is to have
-            own = self._completeness
-            own.has_eligible, own.dispute, own.led_up_to = own.guidance.has_eligible, None, -1
-            if state.leader_recovery_state == LeaderRecoveryState.RECOVERING and not own.guidance.is_guarded:
-                own.unclean_epoch = state.leader_epoch
-            if not was_leader:
-                own.led_from = log.log_end_offset
-                self._take_lead(log, is_unclean=own.unclean_epoch == state.leader_epoch)
+            self.replica.take(self._leads(state, log))
             if is_new_epoch:
                 epoch_start = log.log_end_offset
                 self.leader_epoch_start_offset = epoch_start
@@ -190,22 +181,20 @@ class Partition:
             advanced = self.maybe_advance_high_watermark()
         if advanced:
             self.environment.delayed.check_all(self.topic_partition)
-        if self._is_withheld and self.environment.compare_with_store is not None:
+        if not self.replica.may_serve and self.environment.compare_with_store is not None:
             self.environment.compare_with_store()
         return not was_leader
 
-    def _take_lead(self, log: PartitionLog, *, is_unclean: bool) -> None:
+    def _leads(self, state: LeaderAndIsrPartitionState, log: PartitionLog) -> events.Leads:
         has_store = log.topic_id is not None and self.environment.compare_with_store is not None
-        self._completeness.take_lead(
+        return events.Leads(
+            state.leader_epoch,
+            log.log_end_offset,
+            is_recovering=state.leader_recovery_state == LeaderRecoveryState.RECOVERING,
+            has_records=log.log_start_offset < log.log_end_offset,
             is_tiered=has_store and log.config.remote_storage_enable,
             may_be_stored=has_store and self.topic_partition.topic not in INTERNAL_TOPICS,
-            wins=is_unclean and log.log_start_offset < log.log_end_offset,
         )
-        self._is_withheld = self._completeness.store_wait is not StoreWait.NONE
-
-    def _await_store(self, wait: StoreWait) -> None:
-        """Under `lock`, as leader: refuse requests for that long, or with `NONE` take them."""
-        self._completeness.store_wait, self._is_withheld = wait, wait is not StoreWait.NONE
 
     def make_follower(self, state: LeaderAndIsrPartitionState, topic_id: bytes) -> bool:
         """Become follower of `state.leader`. Returns whether the leader epoch grew, so fetching must start anew.
@@ -222,19 +211,16 @@ class Partition:
             self.take(IsrEvent.FOLLOWS, _told(state, LeaderRecoveryState(state.leader_recovery_state)))
             self.remote_replicas.clear()
             log = self._ensure_log(topic_id, is_new=state.is_new)
-            own = self._completeness
             if state.leader >= 0:
                 self._cut_at_gap(log, in_isr=self.environment.broker_id in state.isr)
-                own.dispute, own.led_up_to = None, -1
-            elif self.is_leader:
-                own.led_up_to = max(own.led_from, log.high_watermark)
+            self.replica.take(events.Follows() if state.leader >= 0 else events.LeaderGone(log.high_watermark))
             if is_new_epoch:
                 logger.info(
                     "%s: follower of %d in epoch %d, log end %d, high watermark %d, partition epoch %d",
                     self.topic_partition, state.leader, state.leader_epoch, log.log_end_offset, log.high_watermark,
                     state.partition_epoch,
                 )  # fmt: skip
-            self.leader_id, self._is_withheld = state.leader, False
+            self.leader_id = state.leader
             self.leader_epoch = state.leader_epoch
             self.leader_epoch_start_offset = None
             self.partition_epoch = state.partition_epoch
@@ -265,7 +251,7 @@ class Partition:
     def _ensure_log(self, topic_id: bytes, *, is_new: bool) -> PartitionLog:
         if self.log is None:
             self.log = self.environment.create_log(self.topic_partition, topic_id, is_new=is_new, is_future=False)
-            self.acknowledged.load(self.log)
+            self.replica.acknowledged.load(self.log)
         if topic_id != ZERO_UUID:
             self.assign_topic_id(topic_id)
         elif self.log.topic_id is not None:
@@ -291,6 +277,7 @@ class Partition:
             self.leader_id = None
             self.leader_epoch_start_offset = None
             self.take(IsrEvent.CLEARED)
+            self.replica.take(events.Cleared())
             self.remote_replicas.clear()
 
     def _log_stale(self, state: LeaderAndIsrPartitionState) -> None:
@@ -341,7 +328,7 @@ class Partition:
             if self.remote_replicas:
                 self.end_rests()
                 if not all(map(run.needs_all_replicas, run.batches)):
-                    self.acknowledged.note_append(log, is_exposed=not has_enough)
+                    self.replica.acknowledged.note_append(log, is_exposed=not has_enough)
             if not is_flush_due(log):
                 if not self.remote_replicas:
                     return self._advance_alone(log, log.local.end)
@@ -362,7 +349,7 @@ class Partition:
 
     def _led_log(self) -> PartitionLog:
         log = self.log
-        if log is None or self.leader_id != self.environment.broker_id or self._is_withheld:
+        if log is None or not self.replica.takes_writes:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return log
 
@@ -376,7 +363,7 @@ class Partition:
         run.aside |= dict.fromkeys(filter(run.needs_all_replicas, run.batches), error)
         taken = {sender: batch for sender, batch in run.batches.items() if sender not in run.aside}
         if taken:
-            self.acknowledged.mark(log)
+            self.replica.acknowledged.mark(log)
         return taken
 
     def append_as_follower(
@@ -403,8 +390,8 @@ class Partition:
                 info = append_unflushed(log, records)
                 if 0 <= source_start < start:  # the source's start is not recorded, so no fetch will raise this one
                     log.set_log_start_offset(start)
-            if not is_future:
-                self._completeness.store_wait = StoreWait.NONE
+            if not is_future and self.replica.state.store_wait is not StoreWait.NONE:
+                self.replica.take(events.Fetched())
         if info.valid_bytes and is_flush_due(log):
             log.flush()
         return info
@@ -415,7 +402,7 @@ class Partition:
             self.truncations += 1
             if not is_future:
                 self.environment.log_manager.truncate_to({self.topic_partition: offset}, salvages=salvages)
-                self.acknowledged.note_cut(offset)
+                self.replica.acknowledged.note_cut(offset)
             if self.future_log is not None:
                 with self._future_log_errors(is_future):
                     self.environment.log_manager.truncate_to({self.topic_partition: offset}, is_future=True)
@@ -427,7 +414,7 @@ class Partition:
             self.truncations += 1
             if not is_future:
                 manager.truncate_fully_and_start_at(tp, offset, salvages=salvages)
-                self.acknowledged.note_cut(0)
+                self.replica.acknowledged.note_cut(0)
             if self.future_log is not None:
                 with self._future_log_errors(is_future):
                     manager.truncate_fully_and_start_at(tp, offset, is_future=True)
@@ -495,7 +482,7 @@ class Partition:
         maximal = self.isr_state.maximal
         if not maximal.issubset(self.assignment):
             return False
-        if self.is_under_min_isr or self._completeness.has_eligible:
+        if self.is_under_min_isr or self.replica.state.has_eligible:
             return False
         environment = self.environment
         candidate: LogOffsetMetadata = log.log_end_offset_metadata
@@ -567,13 +554,22 @@ class Partition:
         self.end_rests()
         for replica in self.remote_replicas.values():
             replica.log_end_offset_metadata = LogOffsetMetadata(replica.log_end_offset)
+        self.note_disk()
         self.tidy_marker()
+
+    def note_disk(self) -> None:
+        """Tell the replica the state of its log directory. Takes no lock of the partition or the log."""
+        if (log := self.log) is not None:
+            found = log.env.disks[log.parent_dir].state
+            disk = Disk.FAILED if found.has_failed else Disk.STALLED if found.is_stalled else Disk.RESPONDS
+            if disk is not self.replica.state.disk:
+                self.replica.take(events.DiskChanged(disk))
 
     def tidy_marker(self) -> None:
         """See `Acknowledged.tidy`. A failure is reported for the log directory."""
         with self.lock, suppress(StorageError):
             if self.log is not None:
-                self.acknowledged.tidy(self.log, is_below_min_isr=self.is_under_min_isr)
+                self.replica.acknowledged.tidy(self.log, is_below_min_isr=self.is_under_min_isr)
 
     def end_rests(self) -> None:
         """Under `lock`: followers whose fetches left the partition out have to look at it again, or to be told."""

@@ -17,6 +17,7 @@ from odradek.broker.replication._fetch_reads import read_entries
 from odradek.broker.replication._peers import Peers
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteTier, remote_tier_of
 from odradek.broker.replication._repair.repairs import Repairs
+from odradek.broker.replication._replica import events
 from odradek.broker.replication._reports import Reporter
 from odradek.broker.replication._stalls import hosted_in
 from odradek.broker.replication.action_queue import ActionQueue
@@ -121,9 +122,8 @@ class ReplicaManager:
         self._action_queue = action_queue
         self.appender = LeaderAppender(partitions, delayed, replica_metrics, self._action_queue)
         self._checkpointing = False
-        self._reporter: Reporter | None = None
-        self._takes_reports = False
-        """Whether the controller does."""
+        self.reporter: Reporter | None = None
+        """Set where there is a channel to the controller."""
         self.log_dir_moves = LogDirMoves(config, partitions, log_manager, delayed.check_all, clock, metrics, workers)
         metrics.gauges_together("kafka.server", "ReplicaManager", COUNTS, partial(counts, partitions))
 
@@ -152,7 +152,7 @@ class ReplicaManager:
         self.high_watermarks._write_in([path], self.partitions.online())
         self.doubts.store_losses(path)
         for partition in self.partitions.online():
-            log, is_due = partition.log, partition.acknowledged.is_marked or partition.is_under_min_isr
+            log, is_due = partition.log, partition.replica.acknowledged.is_marked or partition.is_under_min_isr
             if is_due and log is not None and log.parent_dir == path:
                 partition.tidy_marker()
 
@@ -160,10 +160,6 @@ class ReplicaManager:
         """A partition is down to one replica or none. Only its high watermark will show a later loss of records."""
         for path in self.log_manager.live_log_dirs:
             self.log_manager.env.schedule_in(path, "highwatermark-checkpoint", partial(self._checkpoint, path))
-
-    def heard_reporter(self) -> Reporter | None:
-        """The way to the controller, if that takes reports."""
-        return self._reporter if self._takes_reports else None
 
     def shutdown(self) -> None:
         """Stop fetching, drop waiting operations, write the last checkpoint."""
@@ -191,9 +187,8 @@ class ReplicaManager:
         """Under the state change lock, after UpdateMetadata: replicas that have joined an ISR are in doubt no more."""
         for tp in described:
             partition, known = self.partitions.get(tp), self.metadata_cache.partition_state(*tp)
-            if partition is None or known is None or known.leader_epoch != partition.leader_epoch:
-                continue
-            when_free(partition, partial(_note_isr, partition, known.leader_epoch, self.broker_id in known.isr))
+            if partition is not None and known is not None:
+                partition.replica.take(events.IsrChanged(known.leader_epoch, self.broker_id in known.isr))
 
     def on_brokers_gone(self) -> None:
         """Brokers have left the metadata: those that were not in an ISR hold no high watermark back any more."""
@@ -222,7 +217,7 @@ class ReplicaManager:
     def add_partition(self, tp: TopicPartition) -> Partition:
         """Make the slot of a partition that is new here. Call under the state change lock."""
         partition = Partition(tp, self)
-        partition._completeness = self.doubts.take(tp)
+        partition.replica.take(events.Started(self.doubts.take(tp)))
         self.partitions.put(tp, partition)
         self._partition_metrics.add(partition)
         return partition
@@ -268,6 +263,8 @@ class ReplicaManager:
         if is_done:
             wake_waiting()
         else:
+            for partition in self.partitions.online():
+                partition.note_disk()
             self.partitions.availability.resign(hosted_in(self.partitions, self.disks[directory]))
 
     def _take_offline(self, directory: str, failed: list[TopicPartition]) -> None:
@@ -475,9 +472,3 @@ class ReplicaManager:
             self.delayed.delete_records.try_complete_else_watch(operation, list(offsets))
         else:
             callback(results)
-
-
-def _note_isr(partition: Partition, leader_epoch: int, is_listed: bool) -> None:
-    with partition.lock:
-        if partition.leader_epoch == leader_epoch and is_listed != partition._completeness.is_listed:
-            partition._completeness.note_isr(is_listed=is_listed)

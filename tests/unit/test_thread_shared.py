@@ -24,7 +24,7 @@ import pytest
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.fetching.fetch_session import FetchSessionCache
 from odradek.broker.metrics import MetricsRegistry
-from odradek.broker.replication._completeness import Completeness
+from odradek.broker.replication._replica.machine import Replica
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.metrics import ReplicaMetrics
@@ -218,7 +218,7 @@ def test_fetcher_state() -> None:
     asked: list[int] = []
     log: Any = SimpleNamespace(latest_epoch=3, log_start_offset=0, recorded_start=0, high_watermark=5, log_end_offset=5)
     log.env = SimpleNamespace(disks=SimpleNamespace(stalled=()))
-    partition = SimpleNamespace(log=log, _completeness=Completeness())
+    partition = SimpleNamespace(log=log, replica=Replica())
     here: Any = SimpleNamespace(get_log=lambda tp: log, log_of=lambda *_: log, get=lambda tp: partition)
 
     def fetch(wanted: dict[TopicPartition, object], changed: object) -> dict[TopicPartition, object]:

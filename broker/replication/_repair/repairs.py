@@ -12,6 +12,7 @@ from odradek.broker.replication._peers import NO_ANSWER, Peers
 from odradek.broker.replication._repair.attempt import Attempt, Checks
 from odradek.broker.replication._repair.copies import Copies, NoCopyError, Waiver
 from odradek.broker.replication._repair.gaps import compare_gaps, lacks_front, pass_lost_front
+from odradek.broker.replication._replica import events
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import LogError
@@ -124,14 +125,14 @@ class Repairs:
         log = None if partition is None else partition.leader_log()
         if partition is None or log is None or not (damage := damage_of(log)):
             return True
-        own, epoch = partition._completeness, partition.leader_epoch
+        own, epoch = partition.replica.state, partition.leader_epoch
         count = sum(each.last_offset + 1 - each.first_offset for each in damage)
         if not own.guidance.is_guarded or not self._has_better_replica(partition, count):
             return False
         with partition.lock:
             if not partition.is_leader or partition.leader_epoch != epoch or not damage_of(log):
                 return False
-            own.lose()
+            partition.replica.take(events.DamageFound())
         logger.warning("%s: resigning as leader, since another replica has less damage", tp)
         partition.environment.report(partition)
         return True
@@ -164,7 +165,7 @@ class Repairs:
                     pass_lost_front(partition, log, copies)
                 compare_gaps(partition.environment.log_manager, log, copies)
                 Attempt(partition, log, copies, self._checks.setdefault(tp, {})).repair()
-            elif partition._completeness.is_listed and not partition._completeness.doubt:
+            elif partition.replica.state.is_in_isr and not partition.replica.state.doubt:
                 drop_returned(log)
         except _FAILURES as error:
             if self._failures.is_new(tp, type(error)):

@@ -76,7 +76,7 @@ class Stop:
 
 def _uncommitted(partition: Partition) -> LogEnd | None:
     """The last acknowledged record, if it is uncommitted. Any that an earlier leader wrote may be acknowledged."""
-    log, end = partition.log, max(partition.acknowledged.end, partition._completeness.led_from)
+    log, end = partition.log, max(partition.replica.acknowledged.end, partition.replica.state.led_from)
     if log is None or end <= log.high_watermark:
         return None
     epoch = log.leader_epoch_cache.epoch_at(end - 1)

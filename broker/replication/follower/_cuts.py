@@ -51,7 +51,7 @@ class FollowerCuts:
 
     def restore(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
         """For a log that `is_questionable`. False if it must not fetch yet, since it would then count as whole."""
-        own = partition._completeness
+        own = partition.replica.state
         missing = self._missing_front(partition, log, leader_start)
         if missing is None:
             return True
@@ -62,10 +62,10 @@ class FollowerCuts:
         # The log has nothing in common with the leader's, or gets its older records from the store.
         if max(end, log.log_start_offset) < log.high_watermark and self.truncation.disputes(partition, log, end, -1):
             return False
-        if own.is_listed and not own.guidance.is_guarded:
+        if own.is_in_isr and not own.guidance.is_guarded:
             return True  # it could be elected before it has its records again
         self.truncation.lose(partition)
-        if own.is_listed:
+        if partition.replica.state.is_in_isr:
             return False
         logger.error(
             "%s: the records from offset %d to %d are missing; setting the log aside from there on, in .salvaged "

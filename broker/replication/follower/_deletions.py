@@ -65,7 +65,7 @@ class Deletions:
     def copy_again(self, partition: Partition, log: PartitionLog) -> bool:
         """False if the replica has to leave the ISR first."""
         self.truncation.lose(partition)
-        if partition._completeness.is_listed:
+        if partition.replica.state.is_in_isr:
             return False
         logger.warning(
             "%s: the leader may have removed tombstones or transaction markers after offset %d; fetching the log "
@@ -99,6 +99,6 @@ def _is_stale(partition: Partition, log: PartitionLog, is_first: bool) -> bool:
     """Producers choose timestamps, so these count only for a replica in doubt: restored files may look new."""
     last = next((each for each in reversed(log.local.segments) if each.size), log.active_segment)
     written_ms = log.reading(lambda: last.modified_ms)
-    if is_first and partition._completeness.doubt:
+    if is_first and partition.replica.state.doubt:
         written_ms = min(written_ms, log.reading(lambda: last.largest_timestamp))
     return log.env.clock.wall_ms() - written_ms >= log.config.delete_retention_ms

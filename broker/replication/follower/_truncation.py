@@ -18,7 +18,7 @@ import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from odradek.broker.replication._completeness import Dispute
+from odradek.broker.replication._replica import events
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
@@ -61,12 +61,12 @@ class Truncation:
 
     def _cut_above_high_watermark(self, partition: Partition, log: PartitionLog, offset: int) -> None:
         """A high watermark lags, after a crash by seconds. Only a complete leader shows that nothing was committed."""
-        tp, end, own = partition.topic_partition, log.log_end_offset, partition._completeness
+        tp, end, own = partition.topic_partition, log.log_end_offset, partition.replica.state
         count = end - max(offset, log.log_start_offset)
         is_unclean = own.guidance.unclean_epoch > (log.leader_epoch_cache.epoch_at(offset) or 0)
         is_proven = own.guidance.is_guarded and log.config.min_insync_replicas > 1
         salvages = count > 0 and (is_unclean or (own.doubt is not Doubt.NONE and not is_proven))
-        if count > 0 and offset < partition.acknowledged.exposed_end:
+        if count > 0 and offset < partition.replica.acknowledged.exposed_end:
             logger.error(
                 "%s: truncating from %d to %d: leader %s lacks these records, which were acknowledged below "
                 "min.insync.replicas, so they are set aside in .salvaged files in %s",
@@ -87,16 +87,15 @@ class Truncation:
         partition.truncate_to(offset, salvages=salvages)
 
     def disputes(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:
-        own = partition._completeness
+        own = partition.replica.state
         epoch = log.leader_epoch_cache.epoch_at(log.high_watermark - 1) or 0
         if not own.guidance.is_guarded or own.guidance.unclean_epoch > epoch:
             return False
         offset = self.common_end(partition, log, offset)
         if leader_high_watermark > offset or partition.leader_id is None:
             return False
-        with partition.lock:
-            is_new, own.dispute = own.dispute is None, Dispute(partition.leader_id, offset)
-        if is_new:
+        partition.replica.take(events.Disputes(partition.leader_id, offset))
+        if own.dispute is None:
             logger.error(
                 "%s: leader %d lacks the committed records from offset %d to %d; keeping them, and asking the "
                 "controller for another leader",
@@ -134,6 +133,5 @@ class Truncation:
         return True
 
     def lose(self, partition: Partition) -> None:
-        with partition.lock:
-            partition._completeness.lose()
+        partition.replica.take(events.LostRecords())
         self.report(partition)

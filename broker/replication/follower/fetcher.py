@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from odradek.broker.config.versions import MetadataVersion
-from odradek.broker.replication._availability import must_stay_out
+from odradek.broker.replication._replica.state import may_fetch
 from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
 from odradek.broker.replication.follower._deletions import Deletions
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
@@ -333,8 +333,8 @@ class ReplicaFetcher:
     def _item(self, tp: TopicPartition, state: PartitionFetchState, now_ms: int) -> FetchPartitionData | None:
         if not state.is_ready(now_ms) or self._traffic.rests(tp, state):
             return None
-        log = self._partitions.log_of(*tp)
-        if log is None or (log.env.disks.is_slow and must_stay_out(self._partitions.get(tp))):
+        partition = self._partitions.get(tp)
+        if partition is None or (log := partition.log) is None or not may_fetch(partition.replica.state):
             return None
         item = (
             state.topic_id,

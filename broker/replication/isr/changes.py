@@ -11,6 +11,7 @@ from collections.abc import Callable
 from functools import partial
 
 from odradek.broker.replication._availability import when_free
+from odradek.broker.replication._replica import events
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, event_of
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import IsrState, LeaderAndIsr, LeaderRecoveryState, PendingExpandIsr
@@ -102,7 +103,7 @@ def _release_eligible(partition: Partition) -> None:
 
     That happens after `min.insync.replicas` was lowered, or under a new controller that did not know it yet.
     """
-    if not partition._completeness.has_eligible:
+    if not partition.replica.state.has_eligible:
         return
     with partition.lock:
         if partition.leader_log() is None or partition.is_under_min_isr:
@@ -118,7 +119,7 @@ def _check_front(partition: Partition) -> None:
     if log is None or log.recorded_start == log.log_start_offset:
         return
     with partition.lock:
-        own, followers = partition._completeness, partition.remote_replicas
+        own, followers = partition.replica.state, partition.remote_replicas
         if any(
             each.log_start_offset == log.notes.inherited_start == log.log_start_offset for each in followers.values()
         ):
@@ -130,7 +131,7 @@ def _check_front(partition: Partition) -> None:
         log.lower_unrecorded_start(start)
         if max(start, log.recorded_start) >= log.log_start_offset or not own.guidance.is_guarded:
             return
-        own.lose()
+        partition.replica.take(events.LostRecords())
     logger.error(
         "%s: the records from offset %d to %d are missing here; resigning as leader",
         partition.topic_partition, start, log.log_start_offset - 1,
@@ -173,7 +174,7 @@ def propose(
     log = partition.log
     if log is None or log.has_failed:
         return None
-    own = partition._completeness
+    own = partition.replica.state
     min_isr = log.config.min_insync_replicas if own.guidance.is_guarded or own.has_eligible else None
     proposal = LeaderAndIsr(
         local, partition.leader_epoch, isr, LeaderRecoveryState.RECOVERED, partition.partition_epoch, joins, min_isr
@@ -221,7 +222,7 @@ def _ignore(partition: Partition, _: IsrState, answer: LeaderAndIsr | ErrorCode)
 def _commit(partition: Partition, pending: IsrState, answer: LeaderAndIsr | ErrorCode) -> None:
     assert isinstance(answer, LeaderAndIsr)
     partition.partition_epoch = answer.partition_epoch
-    partition._completeness.has_eligible = answer._has_eligible
+    partition.replica.take(events.IsrCommitted(answer._has_eligible))
     meters = partition.environment.isr_meters
     if len(answer.isr) != len(pending.isr):
         (meters.expands if isinstance(pending, PendingExpandIsr) else meters.shrinks).mark()

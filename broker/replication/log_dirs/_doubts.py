@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
-from odradek.broker.replication._completeness import Completeness
+from odradek.broker.replication._replica.state import lasting_doubt
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import StorageError
@@ -34,7 +34,7 @@ class Doubts:
     def __init__(self, logs: LogManager, partitions: Partitions) -> None:
         self._logs = logs
         self._partitions = partitions
-        self._pending: dict[TopicPartition, Completeness] = {}
+        self._pending: dict[TopicPartition, Doubt] = {}
         self._storing = {path: threading.Lock() for path in logs.log_dirs}
         self._stored_losses: dict[str, set[TopicPartition]] = {}
 
@@ -48,23 +48,24 @@ class Doubts:
         for topic, partitions in snapshot.topics.items():
             for number, metadata in partitions.items():
                 if logs.broker_id in metadata.replicas:
-                    self._pending[TopicPartition(topic, number)] = Completeness(Doubt.LOST)
+                    self._pending[TopicPartition(topic, number)] = Doubt.LOST
         for log in logs.all_logs():
             if log.is_future:
                 continue
             tp = log.topic_partition
             was = stopped.get(log.parent_dir, {}).get(tp)
-            own = self._pending[tp] = Completeness(_doubt_of(log, was, high_watermarks.initial(log, tp)))
+            doubt = _doubt_of(log, was, high_watermarks.initial(log, tp))
             log.is_shortened = False  # the doubt stands for it from now on
             if any(tp in lost for lost in self._stored_losses.values()):
-                own.doubt = Doubt.LOST
+                doubt = Doubt.LOST
+            self._pending[tp] = doubt
             if last_broker_epoch is None and not log.config.remote_storage_enable:  # its manifest has the start
                 log.notes.inherited_start = log.log_start_offset
-            if own.doubt and _is_replicated(snapshot, tp):
+            if doubt and _is_replicated(snapshot, tp):
                 self._note_gaps(log, has_shrunk=was is not None and log.size < was.size)
         for path in logs.live_log_dirs:
             self.store_losses(path)
-        _log_doubts({tp: own.doubt for tp, own in self._pending.items() if _is_replicated(snapshot, tp)})
+        _log_doubts({tp: doubt for tp, doubt in self._pending.items() if _is_replicated(snapshot, tp)})
 
     def _note_gaps(self, log: PartitionLog, *, has_shrunk: bool) -> None:
         """Those for which no compaction is recorded; all of them if bytes have gone since a clean stop."""
@@ -75,19 +76,17 @@ class Doubts:
                 found = [Missing(cause, gap) for gap in gaps if gap.start >= start and not overlaps(gap, damage)]
                 change_gaps(log, lambda known: (*known, *found))
 
-    def take(self, tp: TopicPartition) -> Completeness:
+    def take(self, tp: TopicPartition) -> Doubt:
         """Under the state change lock, when the partition gets its slot or is deleted."""
-        return self._pending.pop(tp, None) or Completeness()
+        return self._pending.pop(tp, Doubt.NONE)
 
     def store_losses(self, path: str) -> None:
         """Every log directory keeps all known losses: after a crash, a new log would look merely unsure."""
         with self._storing[path]:
             with self._partitions.state_change_lock:
-                known = {
-                    **self._pending,
-                    **{each.topic_partition: each._completeness for each in self._partitions.online()},
-                }
-            lost = {tp for tp, own in known.items() if own.lasting_doubt is Doubt.LOST}
+                online = self._partitions.online()
+                known = self._pending | {each.topic_partition: lasting_doubt(each.replica.state) for each in online}
+            lost = {tp for tp, doubt in known.items() if doubt is Doubt.LOST}
             if self._stored_losses.get(path, lost) == lost or path not in self._logs.live_log_dirs:
                 return
             try:
@@ -103,8 +102,7 @@ class Doubts:
 
     def _doubt_now(self, tp: TopicPartition) -> Doubt:
         partition = self._partitions.get(tp)
-        own = self._pending.get(tp) if partition is None else partition._completeness
-        return Doubt.UNSURE if own is None else own.lasting_doubt
+        return self._pending.get(tp, Doubt.UNSURE) if partition is None else lasting_doubt(partition.replica.state)
 
 
 def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int) -> Doubt:

@@ -165,6 +165,7 @@ def a_replica_that_never_returns_delays_the_other_briefly_under_weak_settings(si
     site.stop(3)
     site.kill(4, 1, 2)
     site.start(2)
+    site.wait(lambda: site.state.leader != 1)
     _stays_without_leader(site, BRIEF_WAIT_MS - 2_000, "the other replica had no time to return")
     _leads_within(site, 2, 3_000)
     site.check_whole(2)

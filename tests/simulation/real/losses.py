@@ -149,7 +149,7 @@ class Losses:
             tp = TopicPartition(*partition_of(path))
             replicas = [self._cluster.brokers[each] for each in self._znodes.replicas(*tp)]
             slots = [each.server.replica_manager.partitions.get(tp) for each in replicas]
-            if any(slot is None or slot.log is None or slot._completeness.doubt for slot in slots):
+            if any(slot is None or slot.log is None or slot.replica.state.doubt for slot in slots):
                 return False
             if len({slot.log.log_start_offset for slot in slots}) > 1:
                 return False

@@ -618,7 +618,7 @@ def replicas_learn_that_the_last_of_them_is_upgraded(site):
         site.stop(2)
         site.start(2)
         site.settle(1, 2)
-    own = site.cluster.brokers[1].server.replica_manager.partitions.get(TP)._completeness
-    assert not own.guidance.is_guarded
+    own = site.cluster.brokers[1].server.replica_manager.partitions.get(TP).replica
+    assert not own.state.guidance.is_guarded
     site.start(3)
-    site.wait(lambda: own.guidance.is_guarded)
+    site.wait(lambda: own.state.guidance.is_guarded)

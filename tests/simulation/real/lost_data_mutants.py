@@ -6,7 +6,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from odradek.broker.replication import become_leader_or_follower, replica_manager
-from odradek.broker.replication._completeness import Completeness
 from odradek.broker.replication._replica import last_run
 from odradek.broker.replication._replica.acknowledged import Acknowledged
 from odradek.broker.replication.follower._cuts import FollowerCuts
@@ -105,7 +104,7 @@ def an_unclean_election_takes_an_empty_log(patch):
 
 @mutation(Invariant.CLEAN_ELECTION, a_controller_misses_that_the_leader_has_restarted)
 def a_replica_in_doubt_leads_when_it_is_told_to(patch):
-    patch.setattr(Completeness, "may_lead", property(lambda self: True))
+    patch.setattr(become_leader_or_follower, "may_lead", lambda state: True)
 
 
 @mutation(Invariant.DURABILITY, a_lower_minimum_ends_eligibility_before_the_next_commit)

@@ -11,8 +11,10 @@ from types import SimpleNamespace
 
 from odradek.broker._tiering import deleted_topics, offset_reads, partition_jobs, record_reads, retries
 from odradek.broker.assembly import _tiering
-from odradek.broker.replication._completeness import Completeness, StoreWait
-from odradek.broker.replication.partition import Partition
+from odradek.broker.replication._replica import machine
+from odradek.broker.replication._replica.events import Leads
+from odradek.broker.replication._replica.state import StoreWait
+from odradek.broker.replication.log_dirs import _doubts
 from odradek.controller import _replica_reports
 from odradek.log._remote import (
     alignment,
@@ -271,25 +273,29 @@ def any_gap_before_the_local_log_is_bridged(patch: Patch) -> None:
 
 @of_recoveries(Invariant.OFFSETS_NOT_REUSED)
 def a_leader_appends_before_it_has_read_the_manifest(patch: Patch) -> None:
-    patch.setattr(
-        Partition, "_take_lead", lambda self, *_, **__: self._completeness.take_lead(is_tiered=False, wins=False)
-    )
+    _wait_for_the_store_at_most(patch, StoreWait.NONE)
 
 
 @of_recoveries(Invariant.OFFSETS_NOT_REUSED)
 def a_leader_that_has_lost_its_log_does_not_wait_for_the_store(patch: Patch) -> None:
-    take_lead = Completeness.take_lead
+    _wait_for_the_store_at_most(patch, StoreWait.ONE_ATTEMPT)
 
-    def impatient(self, **facts):
-        take_lead(self, **facts)
-        self.store_wait = min(self.store_wait, StoreWait.ONE_ATTEMPT)
 
-    patch.setattr(Completeness, "take_lead", impatient)
+def _wait_for_the_store_at_most(patch: Patch, longest: StoreWait) -> None:
+    transition = machine.transition
+
+    def impatient(state, event):
+        after = transition(state, event)
+        return after if after.role is state.role else after._replace(store_wait=min(after.store_wait, longest))
+
+    patch.setattr(
+        machine, "transition", lambda state, event: (impatient if type(event) is Leads else transition)(state, event)
+    )
 
 
 @of_recoveries(Invariant.OFFSETS_NOT_REUSED)
 def a_restart_ends_the_wait_for_the_store(patch: Patch) -> None:
-    patch.setattr(Completeness, "lasting_doubt", property(lambda self: self.doubt))
+    patch.setattr(_doubts, "lasting_doubt", lambda state: state.doubt)
 
 
 @of_recoveries(Invariant.OFFSETS_NOT_REUSED)

@@ -130,7 +130,7 @@ def test_a_replica_that_leaves_the_isr_and_joins_it_learns_that_in_order(broker)
             describe(broker, 2, [2], 2)
         describe(broker, 2, [2, 1], 3)
     broker.disks.drain()
-    assert broker.partition._completeness.is_listed
+    assert broker.partition.replica.state.is_in_isr
 
 
 def fetch(broker, replica_id, offset, last_epoch=-1):

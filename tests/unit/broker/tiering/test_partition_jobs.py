@@ -8,7 +8,8 @@ import pytest
 
 from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.partition_jobs import BRIEF_WAIT_MS, FirstLooks, PartitionJobs, Shared
-from odradek.broker.replication._completeness import StoreWait
+from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.state import StoreWait
 from odradek.broker.replication.partition import Partition
 from odradek.log._directory import State
 from odradek.timer.chance import SeededChance
@@ -47,7 +48,8 @@ class Broker:
         log = self.replica.log
         partition = Partition(log.topic_partition, SimpleNamespace(broker_id=0, clock=self.clock))
         partition.log, partition.leader_id, partition.leader_epoch = log, 1 if wait is None else 0, 1
-        partition._await_store(wait or StoreWait.NONE)
+        partition.replica.take(events.Follows() if wait is None else events.Leads(1, log.log_end_offset))
+        partition.replica.take(events.StoreCompared(wait))
         jobs = PartitionJobs(partition, self.shared)
         jobs.update()
         return jobs
@@ -60,7 +62,7 @@ class Broker:
 
 def serves(jobs):
     jobs.update()
-    return not jobs.partition._is_withheld
+    return jobs.partition.replica.may_serve
 
 
 @pytest.fixture

@@ -1,0 +1,118 @@
+"""What happens to a replica. `machine.py` says what each event changes."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import NamedTuple
+
+from odradek.broker.replication._replica.state import Disk, StoreWait
+from odradek.network.protocol._replica_tags import Doubt, Guidance
+
+
+class Finding(Enum):
+    """What a LeaderAndIsr request shows about the log."""
+
+    NOTHING = auto()
+    CREATED = auto()
+    """The partition is new, so an empty log is complete."""
+    MISSING = auto()
+    """There is none, and the replica is not in the ISR."""
+    REASSIGNED = auto()
+    """It is compacted and of an earlier assignment, for which no cleaner has waited."""
+
+
+class Started(NamedTuple):
+    """With what the broker's start has found."""
+
+    doubt: Doubt
+
+
+class Told(NamedTuple):
+    """By LeaderAndIsr, before any change of role; also in a known leader epoch, which another controller may repeat."""
+
+    leader_epoch: int
+    guidance: Guidance
+    is_in_isr: bool
+    is_leader: bool = False
+    finding: Finding = Finding.NOTHING
+
+
+class Leads(NamedTuple):
+    leader_epoch: int
+    end_offset: int
+    is_recovering: bool = False
+    """Kafka's sign of an unclean election."""
+    has_records: bool = False
+    is_tiered: bool = False
+    may_be_stored: bool = False
+    """Also a topic that is not tiered may have records in the store, if ZooKeeper has gone back."""
+
+
+class Follows(NamedTuple):
+    """A leader that is known."""
+
+
+class LeaderGone(NamedTuple):
+    high_watermark: int
+
+
+class Cleared(NamedTuple):
+    """The partition is deleted here, or could not take its role."""
+
+
+class IsrChanged(NamedTuple):
+    """By UpdateMetadata, which alone tells a follower that it has joined."""
+
+    leader_epoch: int
+    is_in_isr: bool
+
+
+class IsrCommitted(NamedTuple):
+    """The controller has accepted the leader's proposal."""
+
+    has_eligible: bool
+
+
+class LostRecords(NamedTuple):
+    """It lacks records that another replica has, or is about to give some up."""
+
+
+class DamageFound(NamedTuple):
+    """In a leader's log, while an ISR member has less."""
+
+
+class Disputes(NamedTuple):
+    leader: int
+    offset: int
+
+
+class Fetched(NamedTuple):
+    """It has appended records of a leader."""
+
+
+class StoreCompared(NamedTuple):
+    """With how long the leader still waits."""
+
+    wait: StoreWait
+
+
+class StoreAdopted(NamedTuple):
+    """The leader's log now continues at the end of the remote store."""
+
+    end_offset: int
+
+
+class EpochNeeded(NamedTuple):
+    epoch: int
+
+
+class DiskChanged(NamedTuple):
+    """Its log directory has stalled, responds again, or has failed."""
+
+    disk: Disk
+
+
+Event = (
+    Started | Told | Leads | Follows | LeaderGone | Cleared | IsrChanged | IsrCommitted | LostRecords | DamageFound
+    | Disputes | Fetched | StoreCompared | StoreAdopted | EpochNeeded | DiskChanged
+)  # fmt: skip

@@ -1,0 +1,156 @@
+"""The changes of a replica's state, as the table that is executed.
+
+`TABLE` says for each role which events count, with the next role and the effect on the rest of the state. Threads race
+with changes of role, so an event that a role does not list has come too late, and changes nothing.
+
+No effect touches a disk or the partition's lock. So events take effect at once and in order, also while a disk hangs.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.acknowledged import Acknowledged
+from odradek.broker.replication._replica.events import Event, Finding
+from odradek.broker.replication._replica.state import (
+    Dispute,
+    Membership,
+    ReplicaState,
+    Role,
+    StoreWait,
+    may_serve,
+)
+from odradek.network.protocol._replica_tags import Doubt
+
+_WAIT_BY_DOUBT = {Doubt.NONE: StoreWait.NONE, Doubt.UNSURE: StoreWait.BRIEF, Doubt.LOST: StoreWait.UNTIL_COMPARED}
+
+
+def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
+    found = {Finding.CREATED: Doubt.NONE, Finding.MISSING: Doubt.LOST, Finding.REASSIGNED: state.doubt or Doubt.UNSURE}
+    state = state._replace(
+        leader_epoch=told.leader_epoch,
+        guidance=told.guidance,
+        unclean_epoch=max(state.unclean_epoch, told.guidance.unclean_epoch),
+        doubt=found.get(told.finding, state.doubt),
+    )
+    return _with_membership(state, is_in_isr=told.is_in_isr, is_leader=told.is_leader)
+
+
+def _isr_changed(state: ReplicaState, change: events.IsrChanged) -> ReplicaState:
+    if change.leader_epoch != state.leader_epoch or change.is_in_isr == state.is_in_isr:
+        return state
+    return _with_membership(state, is_in_isr=change.is_in_isr, is_leader=False)
+
+
+def _with_membership(state: ReplicaState, *, is_in_isr: bool, is_leader: bool) -> ReplicaState:
+    if is_in_isr and state.membership is Membership.OUT:
+        # One that was elected from outside the ISR has caught up with nobody.
+        state = state._replace(doubt=Doubt.NONE, store_wait=_needed_wait(state) if is_leader else StoreWait.NONE)
+    return state._replace(membership=Membership.IN if is_in_isr else Membership.OUT)
+
+
+def _lead_on(state: ReplicaState, leads: events.Leads) -> ReplicaState:
+    is_unclean = leads.is_recovering and not state.guidance.is_guarded
+    unclean_epoch = leads.leader_epoch if is_unclean else state.unclean_epoch
+    return _follow(state)._replace(has_eligible=state.guidance.has_eligible, unclean_epoch=unclean_epoch)
+
+
+def _take_over(state: ReplicaState, leads: events.Leads) -> ReplicaState:
+    """Its doubt ends, apart from what only the store can tell. Records win over the store by an unclean election."""
+    state, wait = _lead_on(state, leads), _needed_wait(state)
+    if not leads.is_tiered:
+        wait = StoreWait.BRIEF if leads.may_be_stored and wait is StoreWait.UNTIL_COMPARED else StoreWait.NONE
+    elif leads.has_records and state.unclean_epoch == leads.leader_epoch:
+        wait = min(wait, StoreWait.BRIEF)
+    return state._replace(doubt=Doubt.NONE, store_wait=wait, led_from=leads.end_offset)
+
+
+def _needed_wait(state: ReplicaState) -> StoreWait:
+    return max(state.store_wait, _WAIT_BY_DOUBT[state.doubt])
+
+
+def _follow(state: ReplicaState, _: object = None) -> ReplicaState:
+    return state._replace(dispute=None, led_up_to=-1)
+
+
+def _step_down(state: ReplicaState, gone: events.LeaderGone) -> ReplicaState:
+    return state._replace(led_up_to=max(state.led_from, gone.high_watermark))
+
+
+def _lose(state: ReplicaState, _: object) -> ReplicaState:
+    return state._replace(doubt=Doubt.LOST)
+
+
+Row = dict[type, tuple[Role, Callable[[ReplicaState, Any], ReplicaState]]]
+
+
+def _row(role: Role, own: dict[type, Callable[[ReplicaState, Any], ReplicaState]]) -> Row:
+    """The events of every role, and the role's `own`, which do not change it."""
+    is_leader = role is Role.LEADER
+    return {
+        events.Leads: (Role.LEADER, _lead_on if is_leader else _take_over),
+        events.Follows: (Role.FOLLOWER, _follow),
+        events.LeaderGone: (Role.CANDIDATE, _step_down if is_leader else lambda state, _: state),
+        events.Cleared: (Role.NONE, lambda state, _: state._replace(membership=Membership.UNKNOWN, dispute=None)),
+        events.Told: (role, _told),
+        events.IsrChanged: (role, _isr_changed),
+        events.LostRecords: (role, _lose),
+        events.DiskChanged: (role, lambda state, event: state._replace(disk=event.disk)),
+        **{event: (role, effect) for event, effect in own.items()},
+    }
+
+
+TABLE: dict[Role, Row] = {
+    Role.NONE: _row(Role.NONE, {events.Started: lambda state, event: state._replace(doubt=event.doubt)}),
+    Role.CANDIDATE: _row(Role.CANDIDATE, {}),
+    Role.FOLLOWER: _row(
+        Role.FOLLOWER,
+        {
+            events.Disputes: lambda state, event: state._replace(dispute=Dispute(*event)),
+            events.Fetched: lambda state, _: state._replace(store_wait=StoreWait.NONE),
+        },
+    ),
+    Role.LEADER: _row(
+        Role.LEADER,
+        {
+            events.IsrCommitted: lambda state, event: state._replace(has_eligible=event.has_eligible),
+            events.DamageFound: _lose,
+            events.StoreCompared: lambda state, event: state._replace(store_wait=event.wait),
+            events.StoreAdopted: lambda state, event: state._replace(led_from=event.end_offset),
+            events.EpochNeeded: lambda state, event: state._replace(wanted_epoch=event.epoch),
+        },
+    ),
+}
+
+
+def transition(state: ReplicaState, event: Event) -> ReplicaState:
+    if (found := TABLE[state.role].get(type(event))) is None:
+        return state
+    after = found[1](state, event)
+    return after if after.role is found[0] else after._replace(role=found[0])
+
+
+_CHANGING = threading.Lock()
+"""For all replicas: a transition waits for nothing."""
+
+
+class Replica:
+    """This broker's replica of one partition. Only `take` sets its state; reading needs no lock."""
+
+    __slots__ = ("acknowledged", "may_serve", "state", "takes_writes")
+
+    def __init__(self) -> None:
+        self.state = ReplicaState()
+        self.may_serve, self.takes_writes = True, False  # follow from the state, and are asked for each request
+        self.acknowledged = Acknowledged()
+
+    def take(self, event: Event) -> ReplicaState:
+        """Returns the new state."""
+        with _CHANGING:
+            state = self.state = transition(self.state, event)
+            self.may_serve = may_serve(state)
+            self.takes_writes = self.may_serve and state.role is Role.LEADER
+        return state

@@ -1,0 +1,142 @@
+"""A replica's state machine: its rules for every state and event, and the orders of events that matter."""
+
+from functools import reduce
+from itertools import product
+from typing import get_args
+
+import pytest
+
+from odradek.broker.replication._replica import events as e
+from odradek.broker.replication._replica.machine import TABLE, Replica, transition
+from odradek.broker.replication._replica.state import (
+    GUARDED,
+    UNGUARDED,
+    Disk,
+    Dispute,
+    Membership,
+    ReplicaState,
+    Role,
+    StoreWait,
+    awaits_controller,
+    may_fetch,
+    may_lead,
+    may_serve,
+    must_describe_log,
+)
+from odradek.network.protocol._replica_tags import Doubt, Guidance
+
+EPOCH, BOTH = 5, (False, True)
+STATES = [
+    ReplicaState(role, disk, doubt, wait, dispute, EPOCH, membership, guidance)
+    for role, disk, doubt, wait, dispute, membership, guidance in product(
+        Role, Disk, Doubt, StoreWait, (None, Dispute(2, 7)), Membership, (GUARDED, UNGUARDED)
+    )
+]
+EVENTS = [
+    *map(e.Started, Doubt),
+    *(e.Told(EPOCH + 1, GUARDED, *each) for each in product(BOTH, BOTH, e.Finding)),
+    *(e.Leads(EPOCH, 9, *each) for each in product(BOTH, repeat=4)),
+    *(e.IsrChanged(*each) for each in product((EPOCH - 1, EPOCH), BOTH)),
+    *map(e.IsrCommitted, BOTH),
+    *map(e.StoreCompared, StoreWait),
+    *map(e.DiskChanged, Disk),
+    *(e.Follows(), e.LeaderGone(4), e.Cleared(), e.LostRecords(), e.DamageFound(), e.Disputes(3, 8), e.Fetched()),
+    *(e.StoreAdopted(20), e.EpochNeeded(99)),
+]
+ROLES = {e.Leads: Role.LEADER, e.Follows: Role.FOLLOWER, e.LeaderGone: Role.CANDIDATE, e.Cleared: Role.NONE}
+MAY_CHANGE = {
+    e.Started: "doubt",
+    e.Told: "leader_epoch guidance unclean_epoch doubt membership store_wait",
+    e.Leads: "role doubt store_wait dispute has_eligible unclean_epoch led_from led_up_to",
+    e.Follows: "role dispute led_up_to",
+    e.LeaderGone: "role led_up_to",
+    e.Cleared: "role membership dispute",
+    e.IsrChanged: "membership doubt store_wait",
+    e.IsrCommitted: "has_eligible",
+    e.LostRecords: "doubt",
+    e.DamageFound: "doubt",
+    e.Disputes: "dispute",
+    e.Fetched: "store_wait",
+    e.StoreCompared: "store_wait",
+    e.StoreAdopted: "led_from",
+    e.EpochNeeded: "wanted_epoch",
+    e.DiskChanged: "disk",
+}
+
+
+def after(*events):
+    return reduce(transition, events, ReplicaState())
+
+
+def test_the_table_and_this_test_have_every_event():
+    kinds = set(get_args(e.Event))
+    assert {kind for row in TABLE.values() for kind in row} == set(map(type, EVENTS)) == set(MAY_CHANGE) == kinds
+
+
+@pytest.mark.parametrize("kind", MAY_CHANGE, ids=lambda kind: kind.__name__)
+def test_every_state_takes_the_event_by_the_rules(kind):
+    changed = set()
+    for state, event in product(STATES, (each for each in EVENTS if type(each) is kind)):
+        found = transition(state, event)
+        changed.update(name for name, old, new in zip(state._fields, state, found, strict=True) if old != new)
+        assert found.role is ROLES.get(kind, state.role)
+        assert transition(found, event) == found or kind is e.Told, "an event that is repeated changes nothing"
+        if found.doubt < state.doubt:
+            has_rejoined = state.membership is Membership.OUT and found.is_in_isr
+            is_elected = state.role is not Role.LEADER and found.role is Role.LEADER
+            is_new = kind is e.Started or (kind is e.Told and event.finding is e.Finding.CREATED)
+            assert has_rejoined or is_elected or is_new, (state, event)
+    assert set() < changed <= set(MAY_CHANGE[kind].split())
+
+
+def test_what_follows_from_every_state():
+    for state in STATES:
+        is_counted_on_in_doubt = state.doubt and state.is_in_isr and state.guidance.is_guarded
+        if is_counted_on_in_doubt:
+            assert must_describe_log(state)
+            assert may_lead(state) is (state.role is Role.LEADER)
+            assert awaits_controller(state) is (state.role is not Role.CANDIDATE)
+        if not state.doubt and state.dispute is None:
+            assert may_lead(state)
+            assert not awaits_controller(state)
+            assert must_describe_log(state) is (state.role in (Role.NONE, Role.CANDIDATE))
+        if state.disk is Disk.FAILED:
+            assert not may_serve(state)
+            assert not may_fetch(state)
+
+
+def test_a_doubt_ends_when_the_replica_has_left_the_isr_and_joined_it_again():
+    listed = (e.Started(Doubt.UNSURE), e.Told(1, GUARDED, is_in_isr=True), e.Follows(), e.IsrChanged(1, True))
+    assert awaits_controller(after(*listed))
+    assert not awaits_controller(after(*listed, e.IsrChanged(1, False)))
+    assert after(*listed, e.IsrChanged(0, False), e.IsrChanged(1, True)).doubt is Doubt.UNSURE
+    assert after(*listed, e.IsrChanged(1, False), e.IsrChanged(1, True)).doubt is Doubt.NONE
+
+
+def test_only_a_replica_that_was_chosen_leads_in_doubt():
+    assert not may_lead(after(e.Started(Doubt.UNSURE), e.Told(1, GUARDED, True, True)))
+    assert may_lead(after(e.Started(Doubt.UNSURE), e.Told(1, Guidance(is_chosen=True), True, True)))
+
+
+def test_a_stalled_replica_fetches_only_while_it_is_in_the_isr():
+    stalled = (e.Told(1, GUARDED, True), e.Follows(), e.DiskChanged(Disk.STALLED))
+    assert may_fetch(after(*stalled))
+    assert not may_fetch(after(*stalled, e.IsrChanged(1, False)))
+    assert may_fetch(after(*stalled, e.IsrChanged(1, False), e.DiskChanged(Disk.RESPONDS)))
+
+
+@pytest.mark.parametrize(
+    ("leads", "wins", "wait"),
+    [(True, False, StoreWait.UNTIL_COMPARED), (True, True, StoreWait.BRIEF), (False, False, StoreWait.NONE)],
+    ids=["elected from outside the ISR", "elected uncleanly, with records", "joined as a follower"],
+)
+def test_only_following_a_leader_ends_the_wait_of_a_log_that_was_lost(leads, wins, wait):
+    replica = Replica()
+    for event in (
+        e.Started(Doubt.LOST),
+        e.Told(1, GUARDED, is_in_isr=False),
+        e.Told(2, Guidance(unclean_epoch=2 if wins else -1), is_in_isr=True, is_leader=leads),
+        e.Leads(2, 9, has_records=True, is_tiered=True),
+    ):
+        replica.take(event)
+    assert (replica.state.store_wait, replica.takes_writes) == (wait, wait is StoreWait.NONE)

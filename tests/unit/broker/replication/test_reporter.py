@@ -1,0 +1,68 @@
+"""The reporter repeats a replica's state until the controller has acted, and is silent otherwise."""
+
+import threading
+from types import SimpleNamespace
+
+from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.machine import Replica
+from odradek.broker.replication._replica.state import GUARDED
+from odradek.broker.replication._reports import Reporter
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Reports, carried
+
+TP = TopicPartition("t", 0)
+
+
+class Follower:
+    topic_partition, log, is_leader, lock = TP, None, False, threading.RLock()
+
+    def __init__(self):
+        self.replica = Replica()
+        self.replica.take(events.Told(3, GUARDED, is_in_isr=True))
+        self.replica.take(events.Follows())
+
+
+class Site:
+    def __init__(self):
+        self.sent, self.timers = [], []
+        scheduler = SimpleNamespace(schedule_once=lambda name, work, delay_ms: self.timers.append(work))
+        self.reporter = Reporter(1, lambda: 7, self, scheduler)
+        self.reporter.is_heard = True
+
+    def send(self, api, build, callback):
+        self.sent.append(carried(build(3), Reports))
+        callback(None)
+
+    def pass_seconds(self, count):
+        for _ in range(count):
+            due, self.timers[:] = list(self.timers), []
+            for work in due:
+                work()
+
+
+def test_a_resignation_is_repeated_until_the_replica_has_left_the_isr():
+    site, partition = Site(), Follower()
+    partition.replica.take(events.LostRecords())
+    site.reporter.report(partition)
+    site.pass_seconds(2)
+    partition.replica.take(events.IsrChanged(3, is_in_isr=False))
+    site.pass_seconds(2)
+    assert [(each.leader_epoch, each.resigns) for sent in site.sent for each in sent.replicas] == [(3, True)] * 3
+    assert site.timers == []
+
+
+def test_a_stall_is_repeated_while_it_lasts():
+    site, stalled = Site(), [TP]
+    site.reporter.stalled = lambda: list(stalled)
+    site.reporter.report_stall()
+    site.pass_seconds(1)
+    stalled.clear()
+    site.pass_seconds(2)
+    assert ([len(sent.stalled) for sent in site.sent], site.timers) == ([1, 1], [])
+
+
+def test_nothing_is_sent_to_a_controller_that_takes_no_reports():
+    site = Site()
+    site.reporter.is_heard = False
+    site.reporter.report(Follower())
+    assert site.sent == []
