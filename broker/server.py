@@ -51,8 +51,8 @@ from odradek.broker.http.health import Health
 from odradek.broker.logging.request_log import request_log
 from odradek.broker.metrics import TICK_MS, MetricsRegistry
 from odradek.broker.registration import broker_id_on_disk
-from odradek.broker.replication._replica.last_run import Stop, resume
-from odradek.broker.replication._stalls import is_counted_on
+from odradek.broker.replication._health.last_run import Stop, resume
+from odradek.broker.replication._health.stalls import is_counted_on
 from odradek.broker.replication.log_dirs.failure_queue import LogDirFailures
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher

@@ -9,7 +9,7 @@ from typing import TypeVar
 from odradek.broker._tiering.damaged_objects import noting_damage
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.remote_view import View, Views
-from odradek.broker.replication._remote_tier import StoreNeededError
+from odradek.broker.replication._replica.remote_tier import StoreNeededError
 from odradek.log._remote.manifest import Segment
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import Damaged, NotFound, StoreError

@@ -10,7 +10,7 @@ from odradek.broker._tiering.chunk_cache import CachedChunk
 from odradek.broker._tiering.damaged_objects import noting_damage
 from odradek.broker._tiering.reader_pool import Download, ReaderPool
 from odradek.broker._tiering.remote_view import View, Views, unless_expired
-from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead
+from odradek.broker.replication._replica.remote_tier import AwaitedRead, RemoteRead
 from odradek.log._remote.layout import Place
 from odradek.log._remote.manifest import Segment
 from odradek.log._remote.reader import Reader

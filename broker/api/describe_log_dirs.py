@@ -12,7 +12,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from odradek.broker.replication._compaction import held_back
+from odradek.broker.replication._repair.compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType

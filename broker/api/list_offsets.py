@@ -17,10 +17,10 @@ import logging
 from collections import deque
 from functools import partial
 
-from odradek.broker.replication import partition_reads
 from odradek.broker.replication._availability import Busy
-from odradek.broker.replication._cold_reads import reader_for
-from odradek.broker.replication._remote_tier import StoreNeededError, remote_tier_of
+from odradek.broker.replication._leader import partition_reads
+from odradek.broker.replication._leader.cold_reads import reader_for
+from odradek.broker.replication._replica.remote_tier import StoreNeededError, remote_tier_of
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID
 from odradek.broker.requests._failures import fail_call
 from odradek.broker.requests.group_checks import may

@@ -9,8 +9,8 @@ replica's id: consumers may ask; 4 flexible.
 
 from __future__ import annotations
 
-from odradek.broker.replication._compaction import holding_of
-from odradek.broker.replication.partition_reads import epoch_end_offset
+from odradek.broker.replication._leader.partition_reads import epoch_end_offset
+from odradek.broker.replication._repair.compaction import holding_of
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition

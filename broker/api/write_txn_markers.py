@@ -15,7 +15,7 @@ from functools import partial
 
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
-from odradek.broker.replication.leader_appender import _Write
+from odradek.broker.replication._leader_appender import _Write
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType

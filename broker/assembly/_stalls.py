@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from odradek.broker.http.health import Health
-from odradek.broker.replication._stalls import StalledReplicas
+from odradek.broker.replication._health.stalls import StalledReplicas
 from odradek.broker.requests._stall_gate import StallGate
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher

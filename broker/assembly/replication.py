@@ -8,11 +8,13 @@ from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.replication._compaction import removable_below
-from odradek.broker.replication._peers import Peers
+from odradek.broker.replication._health.reports import Reporter
+from odradek.broker.replication._leader.replica_selector import make_selector
+from odradek.broker.replication._repair.compaction import removable_below
+from odradek.broker.replication._repair.peers import Peers
 from odradek.broker.replication._repair.repairs import Repairs
-from odradek.broker.replication._reports import Reporter
-from odradek.broker.replication.action_queue import ActionQueue
+from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
+from odradek.broker.replication._throttling.throttle import ReplicationThrottles
 from odradek.broker.replication.follower._rebuilds import Rebuilds
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.follower.fetcher_manager import FetcherId, FetcherManager
@@ -23,11 +25,9 @@ from odradek.broker.replication.isr.zk_isr import ZkIsrManager
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition_environment import AlterPartitionSender
 from odradek.broker.replication.partitions import Partitions
+from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.replica_manager import ReplicaManager
-from odradek.broker.replication.replica_selector import make_selector
-from odradek.broker.replication.replica_traffic import ReplicaTraffic
-from odradek.broker.replication.throttle import ReplicationThrottles
-from odradek.broker.replication.waiting.purgatories import DelayedOperations
+from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection

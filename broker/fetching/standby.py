@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from typing import Generic, Protocol, TypeVar
 
-from odradek.broker.replication.idle_reads import Told, may_rest
+from odradek.broker.replication._leader.idle_reads import Told, may_rest
 from odradek.broker.replication.isr.remote_replica import Rest
 from odradek.broker.replication.partition import Partition
 from odradek.log.topic_partition import TopicPartition

@@ -19,11 +19,11 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER
+from odradek.broker.replication._health.reports import add_reports, reports_of
+from odradek.broker.replication._leader.isr_changes import _release_eligible
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.state import GUARDED, UNGUARDED, may_lead
-from odradek.broker.replication._reports import add_reports, reports_of
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
-from odradek.broker.replication.isr.changes import _release_eligible
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
 from odradek.broker.replication.replica_manager import ReplicaManager

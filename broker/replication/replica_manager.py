@@ -10,32 +10,32 @@ from typing import Any, Final
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.replication import partition_reads
 from odradek.broker.replication._availability import is_free, when_free
-from odradek.broker.replication._cold_reads import ColdRead
-from odradek.broker.replication._fetch_reads import read_entries
-from odradek.broker.replication._peers import Peers
-from odradek.broker.replication._remote_tier import AwaitedRead, RemoteTier, remote_tier_of
+from odradek.broker.replication._health.doubts import Doubts
+from odradek.broker.replication._health.partition_metrics import COUNTS, PartitionMetrics, counts
+from odradek.broker.replication._health.reports import Reporter
+from odradek.broker.replication._health.stalls import hosted_in
+from odradek.broker.replication._leader import partition_reads
+from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers, FollowerKey
+from odradek.broker.replication._leader.cold_reads import ColdRead
+from odradek.broker.replication._leader.fetch_reads import read_entries
+from odradek.broker.replication._leader.isr_changes import _check_front, _release_eligible, maybe_shrink_isr
+from odradek.broker.replication._leader.replica_selector import ReplicaSelector
+from odradek.broker.replication._leader_appender import LeaderAppender, _Write
+from odradek.broker.replication._repair.peers import Peers
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication._replica import events
-from odradek.broker.replication._reports import Reporter
-from odradek.broker.replication._stalls import hosted_in
-from odradek.broker.replication.action_queue import ActionQueue
-from odradek.broker.replication.awaited_followers import AwaitedFollowers, FollowerKey
+from odradek.broker.replication._replica.remote_tier import AwaitedRead, RemoteTier, remote_tier_of
+from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
-from odradek.broker.replication.isr.changes import _check_front, _release_eligible, maybe_shrink_isr
-from odradek.broker.replication.leader_appender import LeaderAppender, _Write
 from odradek.broker.replication.log_dirs import future_log
-from odradek.broker.replication.log_dirs._doubts import Doubts
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.log_dirs.moves import LogDirMoves
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partition_environment import AlterPartitionSender, IsrMeters
-from odradek.broker.replication.partition_metrics import COUNTS, PartitionMetrics, counts
 from odradek.broker.replication.partitions import OFFLINE, Partitions
-from odradek.broker.replication.replica_selector import ReplicaSelector
-from odradek.broker.replication.replica_traffic import ReplicaTraffic
+from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.results import (
     DeleteRecordsResult,
     FetchEntry,
@@ -43,10 +43,10 @@ from odradek.broker.replication.results import (
     LogReadResult,
 )
 from odradek.broker.replication.waiting._delayed_remote_fetch import DelayedRemoteFetch, choose_downloads
+from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
 from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Standby
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
-from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from odradek.broker.cluster.features import Features
 from odradek.broker.fetching.conversion_queue import ConversionQueue, RunConversion, run_at_once
-from odradek.broker.replication.action_queue import ActionQueue
+from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests._subsystems import Administration, Authorization, Coordinators, Shares, Storage
 from odradek.broker.requests.start_gate import StartGate
 from odradek.controller.feature_levels import TIERED_STORAGE

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
+from odradek.broker.replication._replica.remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
 from odradek.broker.share.dead_letters import DeadLetters
 from odradek.log.errors import CorruptRecordError, LogError, OffsetMovedError, OffsetOutOfRangeError, StorageError
 from odradek.log.partition.fetch_data import FetchDataInfo

@@ -8,10 +8,10 @@ from functools import partial
 from typing import NamedTuple, Protocol
 
 from odradek.broker.config.share_group_keys import OffsetReset
-from odradek.broker.replication import partition_reads
 from odradek.broker.replication._availability import Busy
-from odradek.broker.replication._cold_reads import ColdRead
-from odradek.broker.replication._remote_tier import AwaitedRead, StoreNeededError, remote_tier_of
+from odradek.broker.replication._leader import partition_reads
+from odradek.broker.replication._leader.cold_reads import ColdRead
+from odradek.broker.replication._replica.remote_tier import AwaitedRead, StoreNeededError, remote_tier_of
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData
 from odradek.log.errors import CorruptRecordError

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.broker.replication import partition_reads
+from odradek.broker.replication._leader import isr_changes as changes
+from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication.follower import fetcher
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.follower.truncation_target import Truncation
-from odradek.broker.replication.isr import changes, machine
+from odradek.broker.replication.isr import machine
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrPhase, PendingExpandIsr, PendingShrinkIsr

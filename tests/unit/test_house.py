@@ -53,6 +53,10 @@ ORDERS = {
         transactions topics http telemetry admin requests api turns server_settings server_gauges
         descriptor_budget start_failures assembly console server server_process
     """,
+    "broker.replication": """
+        results metrics purgatories isr _replica partition_environment partition _availability partitions _throttling
+        _leader waiting _leader_appender _repair follower log_dirs _health replica_manager become_leader_or_follower
+    """,
 }
 """The subpackages and modules of a package: each imports only those before it."""
 
@@ -144,7 +148,11 @@ def outside_floors(modules: dict[str, Module]) -> set[tuple[str, str]]:
 def against_order(modules: dict[str, Module], package: str) -> set[tuple[str, str]]:
     """(importer, imported) of every import within a package of a later subpackage."""
     order = ORDERS[package].split()
-    ranks = {name: order.index(name.split(".")[1]) for name in modules if name.startswith(f"{package}.")}
+    ranks = {
+        name: order.index(name.removeprefix(f"{package}.").split(".")[0])
+        for name in modules
+        if name.startswith(f"{package}.")
+    }
     return {
         (name, target)
         for name, rank in ranks.items()
@@ -164,6 +172,10 @@ class TestProduct:
     @pytest.mark.parametrize("package", ORDERS)
     def test_subpackages_import_in_one_direction(self, package: str) -> None:
         assert against_order(product(), package) == set()
+
+    def test_replication_has_few_loose_modules(self) -> None:
+        paths = (module.path.removeprefix("broker/replication/") for module in product().values())
+        assert len([path for path in paths if "/" not in path and path != "__init__.py"]) <= 10
 
     def test_spark_jobs_build_on_tables_and_both_on_the_driver(self) -> None:
         parts = ("spark_jobs._driver", "spark_jobs.tables", "spark_jobs.jobs")

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import Enum
 from functools import partial
 
-from odradek.broker.replication._peers import NO_ANSWER, Batches, Peers
+from odradek.broker.replication._repair.peers import NO_ANSWER, Batches, Peers
 from odradek.broker.replication.partition import Partition
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files._batch_scan import first_offset_of

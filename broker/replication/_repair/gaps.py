@@ -15,8 +15,8 @@ import logging
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 
-from odradek.broker.replication._remote_tier import remote_tier_of
 from odradek.broker.replication._repair.copies import UNREADABLE, Copies, Copy
+from odradek.broker.replication._replica.remote_tier import remote_tier_of
 from odradek.broker.replication.partition import Partition
 from odradek.log.files._batch_scan import first_offset_of
 from odradek.log.management._lacking_records import proves_loss

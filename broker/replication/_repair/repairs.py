@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 
-from odradek.broker.replication._peers import NO_ANSWER, Peers
 from odradek.broker.replication._repair.attempt import Attempt, Checks
 from odradek.broker.replication._repair.copies import Copies, NoCopyError, Waiver
 from odradek.broker.replication._repair.gaps import compare_gaps, lacks_front, pass_lost_front
+from odradek.broker.replication._repair.peers import NO_ANSWER, Peers
 from odradek.broker.replication._replica import events
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions

@@ -16,7 +16,7 @@ import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from odradek.broker.replication._peers import NO_ANSWER
+from odradek.broker.replication._repair.peers import NO_ANSWER
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.partition import Partition
 from odradek.log.management._set_aside import superseding

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 
 from odradek.broker.config.versions import MetadataVersion
 from odradek.broker.replication._replica.state import may_fetch
+from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
 from odradek.broker.replication.follower._deletions import Deletions
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
@@ -29,7 +30,6 @@ from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
-from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log._disk import awaited
 from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError

@@ -13,12 +13,12 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.replication._throttling.throttle import ReplicationQuota
 from odradek.broker.replication.follower.fetcher_manager import fetcher_index
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.future_log import Progress
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
-from odradek.broker.replication.throttle import ReplicationQuota
 from odradek.log.files.names import has_room_for_future
 from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition

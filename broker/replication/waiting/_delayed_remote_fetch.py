@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from odradek.broker.replication._remote_tier import AwaitedRead
+from odradek.broker.replication._replica.remote_tier import AwaitedRead
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
 from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Reads
 

@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import Protocol
 
-from odradek.broker.replication._cold_reads import ColdRead
-from odradek.broker.replication.awaited_followers import SHORT_WAIT_MS, AwaitedFollowers
+from odradek.broker.replication._leader.awaited_followers import SHORT_WAIT_MS, AwaitedFollowers
+from odradek.broker.replication._leader.cold_reads import ColdRead
+from odradek.broker.replication._leader.partition_reads import find_divergence
+from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import NO_EPOCH, Partition
-from odradek.broker.replication.partition_reads import find_divergence
 from odradek.broker.replication.partitions import Partitions
-from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
 from odradek.log.errors import StorageError
 from odradek.log.partition.offset_metadata import LogOffsetMetadata

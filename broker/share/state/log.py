@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Protocol
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch
 from odradek.broker.coordinator.internal_topic import read_batches
 from odradek.broker.internal_topic_names import SHARE_TOPIC
-from odradek.broker.replication import partition_reads
+from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.log.partition._leader_appends import Run
 from odradek.log.records.validation import AppendOrigin

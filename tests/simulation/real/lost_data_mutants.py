@@ -6,12 +6,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from odradek.broker.replication import become_leader_or_follower, replica_manager
-from odradek.broker.replication._replica import last_run
+from odradek.broker.replication._health import doubts as _doubts
+from odradek.broker.replication._health import last_run
+from odradek.broker.replication._leader import isr_changes as changes
 from odradek.broker.replication._replica.acknowledged import Acknowledged
 from odradek.broker.replication.follower._cuts import FollowerCuts
 from odradek.broker.replication.follower._truncation import Truncation
-from odradek.broker.replication.isr import changes
-from odradek.broker.replication.log_dirs import _doubts
 from odradek.controller import _ballots
 from odradek.controller._eligibility import Ballot
 from odradek.controller.zk import topics

@@ -5,15 +5,15 @@ from __future__ import annotations
 from functools import partial
 from itertools import islice
 
-from odradek.broker.replication import _compaction
-from odradek.broker.replication._peers import Peers
+from odradek.broker.replication._health import doubts as _doubts
 from odradek.broker.replication._repair import attempt, gaps
+from odradek.broker.replication._repair import compaction as _compaction
 from odradek.broker.replication._repair.attempt import Attempt
 from odradek.broker.replication._repair.copies import Copies, Waiver
+from odradek.broker.replication._repair.peers import Peers
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication.follower import _deletions
 from odradek.broker.replication.follower._deletions import Deletions
-from odradek.broker.replication.log_dirs import _doubts
 from odradek.broker.transactions.state_manager import TransactionStateManager
 from odradek.log.config import MAX_INT64
 from odradek.log.management._splice import Splice

@@ -6,8 +6,8 @@ import os
 from contextlib import contextmanager
 from types import SimpleNamespace
 
-from odradek.broker.replication._peers import Peers
 from odradek.broker.replication._repair.attempt import Attempt
+from odradek.broker.replication._repair.peers import Peers
 from odradek.broker.replication.follower import _deletions
 from odradek.broker.replication.follower._deletions import Deletions
 from odradek.broker.replication.partition import Partition

@@ -11,10 +11,10 @@ from types import SimpleNamespace
 
 from odradek.broker._tiering import deleted_topics, offset_reads, partition_jobs, record_reads, retries
 from odradek.broker.assembly import _tiering
+from odradek.broker.replication._health import doubts as _doubts
 from odradek.broker.replication._replica import machine
 from odradek.broker.replication._replica.events import Leads
 from odradek.broker.replication._replica.state import StoreWait
-from odradek.broker.replication.log_dirs import _doubts
 from odradek.controller import _replica_reports
 from odradek.log._remote import (
     alignment,

@@ -7,7 +7,7 @@ import pytest
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.metrics import MetricsRegistry
 from odradek.broker.quotas.rates import SimpleRate, Window
-from odradek.broker.replication.throttle import (
+from odradek.broker.replication._throttling.throttle import (
     ALL_PARTITIONS,
     ReplicationQuota,
     ReplicationThrottles,

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.keys import ConfigError
-from odradek.broker.replication.replica_selector import ReplicaView, make_selector, rack_aware
+from odradek.broker.replication._leader.replica_selector import ReplicaView, make_selector, rack_aware
 from odradek.timer.clock import ManualClock
 
 LEADER = ReplicaView(1, "a", 100, 0)

@@ -15,8 +15,8 @@ from odradek.broker.fetching.fetch_contexts import FetchManager
 from odradek.broker.fetching.fetch_session import CachedPartition, FetchSession, FetchSessionCache, PartitionKey
 from odradek.broker.fetching.standby import SWEEP_MS, Standby
 from odradek.broker.metrics import Meter
-from odradek.broker.replication import partition_reads
-from odradek.broker.replication.isr.changes import maybe_shrink_isr
+from odradek.broker.replication._leader import partition_reads
+from odradek.broker.replication._leader.isr_changes import maybe_shrink_isr
 from odradek.broker.requests.registry import Call
 from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol.api import API, ApiKey

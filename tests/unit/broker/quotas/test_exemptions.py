@@ -10,7 +10,7 @@ import pytest
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.quotas.quotas import Quotas
-from odradek.broker.replication.action_queue import ActionQueue
+from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import HANDLERS

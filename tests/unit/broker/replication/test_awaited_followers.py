@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.replication.awaited_followers import SHORT_WAIT_MS
+from odradek.broker.replication._leader.awaited_followers import SHORT_WAIT_MS
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.results import FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.partition.fetch_data import FetchIsolation

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.replication._stalls import is_counted_on
+from odradek.broker.replication._health.stalls import is_counted_on
+from odradek.broker.replication._leader import isr_changes as changes
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.replication.isr import changes
 from odradek.broker.replication.isr.state import CommittedIsr
 from odradek.broker.replication.log_dirs.failure_queue import LogDirFailures
 from odradek.broker.replication.results import FetchParams, FetchPartitionData

@@ -10,8 +10,9 @@ import pytest
 
 from odradek.broker.fetching.fetch_contexts import FetchManager
 from odradek.broker.fetching.fetch_session import FetchSessionCache, PartitionKey
-from odradek.broker.replication import partition_reads, replica_manager
-from odradek.broker.replication.idle_reads import idle_read
+from odradek.broker.replication import replica_manager
+from odradek.broker.replication._leader import partition_reads
+from odradek.broker.replication._leader.idle_reads import idle_read
 from odradek.broker.replication.results import ClientMetadata, FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.validation import AppendOrigin

@@ -3,10 +3,10 @@
 import threading
 from types import SimpleNamespace
 
+from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.machine import Replica
 from odradek.broker.replication._replica.state import GUARDED
-from odradek.broker.replication._reports import Reporter
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Reports, carried
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from odradek.broker.replication.action_queue import MAX_ROUNDS, ActionQueue
+from odradek.broker.replication.waiting.action_queue import MAX_ROUNDS, ActionQueue
 from odradek.broker.requests.context import BrokerContext
 from odradek.timer.clock import ManualClock
 from odradek.timer.executor import ThreadExecutor

@@ -7,8 +7,8 @@ import pytest
 from odradek.broker._tiering.remote_reads import LANES
 from odradek.broker._tiering.settings import Quota
 from odradek.broker.config.share_group_keys import OffsetReset
-from odradek.broker.replication import partition_reads
-from odradek.broker.replication._remote_tier import StoreNeededError
+from odradek.broker.replication._leader import partition_reads
+from odradek.broker.replication._replica.remote_tier import StoreNeededError
 from odradek.broker.share.dead_letter_records import Originals
 from odradek.broker.share.log_source import LogSource
 from odradek.log._remote.batches import batches_in

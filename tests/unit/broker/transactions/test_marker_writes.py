@@ -10,7 +10,7 @@ from odradek.broker.api import write_txn_markers
 from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
-from odradek.broker.replication.isr.changes import update_follower
+from odradek.broker.replication._leader.isr_changes import update_follower
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchParams, FetchPartitionData
 from odradek.log.files.segment import LogSegment

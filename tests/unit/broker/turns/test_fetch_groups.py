@@ -6,7 +6,7 @@ from odradek._compat.fetch_shapes import FetchShape
 from odradek.broker.api.fetch import consumer_params, respond_to_consumer
 from odradek.broker.fetching.fetch_contexts import SessionlessContext
 from odradek.broker.fetching.fetch_session import PartitionKey
-from odradek.broker.replication import partition_reads
+from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.broker.turns import fetch as fetch_groups
 from odradek.broker.turns.calls import call_of

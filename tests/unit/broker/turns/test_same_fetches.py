@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from odradek.broker.replication.replica_selector import RACK_AWARE_CLASS
+from odradek.broker.replication._leader.replica_selector import RACK_AWARE_CLASS
 from odradek.broker.security.acls import ALLOW, LITERAL, Binding, Entry, Pattern
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.errors import ErrorCode

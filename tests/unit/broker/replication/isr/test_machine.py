@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.replication.isr.changes import EFFECTS
+from odradek.broker.replication._leader.isr_changes import EFFECTS
 from odradek.broker.replication.isr.machine import (
     TABLE,
     IllegalIsrEventError,

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.replication.isr import changes
+from odradek.broker.replication._leader import isr_changes as changes
 from odradek.broker.replication.isr.alter_partition import partition_data
 from odradek.broker.replication.isr.machine import IsrEvent
 from odradek.broker.replication.isr.state import (

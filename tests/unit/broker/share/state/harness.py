@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.internal_topic_names import SHARE_TOPIC
+from odradek.broker.replication._leader import isr_changes as changes
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.replication.isr import changes
 from odradek.broker.requests.registry import HANDLERS
 from odradek.broker.share.persister import RecordState, ShareKey, StateBatch, StateChange
 from odradek.broker.share.state import records

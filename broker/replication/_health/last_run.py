@@ -10,7 +10,7 @@ import logging
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 
-from odradek.broker.replication._replica.restored import void_older_states
+from odradek.broker.replication._health.restored import void_older_states
 from odradek.broker.replication.partition import Partition
 from odradek.controller.zk._registrations import LogEnd, read_registrations, record_stop
 from odradek.controller.zk.client import ZkClient

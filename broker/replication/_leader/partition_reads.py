@@ -8,9 +8,9 @@ from __future__ import annotations
 from contextlib import suppress
 
 from odradek.broker.replication._availability import lock_for_read
-from odradek.broker.replication._cold_reads import read_cold
-from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
-from odradek.broker.replication.isr.changes import update_follower
+from odradek.broker.replication._leader.cold_reads import read_cold
+from odradek.broker.replication._leader.isr_changes import update_follower
+from odradek.broker.replication._replica.remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import (
     CONSUMER_REPLICA_ID,

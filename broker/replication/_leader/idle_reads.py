@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from odradek.broker.replication._leader.partition_reads import read_records
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.partition import Partition
-from odradek.broker.replication.partition_reads import read_records
 from odradek.broker.replication.results import FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.partition.partition_log import PartitionLog
 

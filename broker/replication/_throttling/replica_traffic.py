@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Protocol
 
-from odradek.broker.replication.follower.fetch_state import PartitionFetchState
+from odradek.broker.replication._throttling.throttle import ReplicationThrottles
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import FetchParams
-from odradek.broker.replication.throttle import ReplicationThrottles
 from odradek.log.topic_partition import TopicPartition
+
+
+class _Progress(Protocol):
+    @property
+    def is_replica_in_sync(self) -> bool: ...
 
 
 class ReplicaTraffic:
@@ -31,7 +36,7 @@ class ReplicaTraffic:
             return False
         return quota.is_exceeded()
 
-    def rests(self, tp: TopicPartition, state: PartitionFetchState) -> bool:
+    def rests(self, tp: TopicPartition, state: _Progress) -> bool:
         """Whether this follower rests a partition because of the follower throttle."""
         quota = self.throttles.follower
         return quota.is_throttled(tp) and not state.is_replica_in_sync and quota.is_exceeded()

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from odradek.broker.replication._peers import NO_ANSWER, Peers
+from odradek.broker.replication._repair.peers import NO_ANSWER, Peers
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.config import MAX_INT64

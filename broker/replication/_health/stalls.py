@@ -6,9 +6,9 @@ import logging
 from typing import cast
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.broker.replication._reports import Reporter
+from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication.partitions import Partitions
-from odradek.broker.replication.waiting.purgatories import DelayedOperations
+from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.log._directory import Directory
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.plurals import counted

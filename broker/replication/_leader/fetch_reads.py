@@ -8,9 +8,9 @@ from functools import partial
 from itertools import islice, repeat
 from typing import TYPE_CHECKING, Final, Protocol
 
-from odradek.broker.replication import partition_reads
 from odradek.broker.replication._availability import Busy
-from odradek.broker.replication._cold_reads import ColdRead, Results
+from odradek.broker.replication._leader import partition_reads
+from odradek.broker.replication._leader.cold_reads import ColdRead, Results
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchEntry, FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.partition.fetch_data import FetchIsolation
@@ -20,11 +20,11 @@ from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.network.protocol.uuids import ZERO_UUID
 
 if TYPE_CHECKING:
+    from odradek.broker.replication._leader.replica_selector import ReplicaSelector
+    from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
     from odradek.broker.replication.metrics import ReplicaMetrics
     from odradek.broker.replication.partitions import Partitions
-    from odradek.broker.replication.replica_selector import ReplicaSelector
-    from odradek.broker.replication.replica_traffic import ReplicaTraffic
-    from odradek.broker.replication.waiting.purgatories import DelayedOperations
+    from odradek.broker.replication.purgatories import DelayedOperations
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.replication.replica_manager")

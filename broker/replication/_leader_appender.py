@@ -7,15 +7,15 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from odradek.broker.replication._append_refusals import refusal_of
-from odradek.broker.replication.action_queue import ActionQueue
+from odradek.broker.replication._leader.append_refusals import refusal_of
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
+from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, ReplicatedCallback
 from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, ProduceCallback
-from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
 from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run
 from odradek.log.partition.partition_log import PartitionLog

@@ -1,0 +1,1 @@
+"""What a leader does for readers and followers: reads, and changes of the ISR."""

@@ -1,0 +1,1 @@
+"""The replication throttles (KIP-73), and the traffic that they count."""
