@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from odradek.controller.context import ControllerContext
+from odradek.controller.zk._eligible import once_written
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.payloads import PartitionState
@@ -30,4 +31,4 @@ def write_states(
 
 def is_applied(write: PartitionState, found: PartitionState) -> bool:
     """Whether `found` is the result of `write`, whose partition epoch is the expected znode version."""
-    return found == write._once_written()
+    return found == once_written(write)

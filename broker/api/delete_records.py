@@ -43,9 +43,9 @@ def _give_up(call: Call[DeleteRecordsRequest], asked: GiveUp) -> None:
         call.respond(DeleteRecordsResponse(unknown_tags=tags_of(outcome)))
 
     broker = call.broker
-    assert broker.replica_manager._repairs is not None
+    assert broker.replica_manager.repairs is not None
     if broker.authorizer.authorize(call.connection, Operation.DELETE, ResourceType.TOPIC, asked.topic):
-        broker.replica_manager._repairs.give_up(asked, respond)
+        broker.replica_manager.repairs.give_up(asked, respond)
     else:
         respond(GivenUp(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED))
 

@@ -71,8 +71,8 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     response = DescribeLogDirsResponse(results=results)
     if tiering is not None:
         response.remote_store, response.remote_problem = broker.config["odradek.remote.store"], tiering.problem() or ""
-    if is_tagged(call.request) and manager._peers is not None:
-        held = held_back(manager.log_manager, manager.partitions, manager._peers)
+    if is_tagged(call.request) and manager.peers is not None:
+        held = held_back(manager.log_manager, manager.partitions, manager.peers)
         response.unknown_tags = tags_of(HeldBack(partitions=list(held)))
     if starts_scrub:
         logs = manager.log_manager.all_logs()

@@ -72,7 +72,7 @@ def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None
     writes = [_write_of(call, marker, partial(finish, index)) for index, marker in enumerate(markers)]
     timeout_ms = call.connection.patience_ms = broker.config.get_int("request.timeout.ms")
     # A coordinator that has lost its connection repeats the markers. Ours might then end the next transaction.
-    broker.replica_manager.appender._append_writes(
+    broker.replica_manager.appender.append_writes(
         timeout_ms,
         ALL_REPLICAS,
         writes,

@@ -6,14 +6,12 @@ from functools import partial
 
 from odradek.broker.assembly._topic_registry import ZooKeeperTopics
 from odradek.broker.coordinator.internal_topic import InternalTopic
-from odradek.broker.groups.base import Group
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
 from odradek.broker.groups.share.services import ShareServices
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
-from odradek.log.topic_partition import TopicPartition
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import BackgroundScheduler
@@ -55,16 +53,8 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
             broker.clock,
             deletes_topics=broker.config.get_bool("delete.topic.enable"),
         ),
+        _is_blocked=partial(broker.replica_manager.partitions.availability.is_blocked, OFFSETS_TOPIC),
+        _is_free=broker.replica_manager.disks.is_free,
     )
-    obstacle = broker.replica_manager.partitions.availability.obstacle
-    coordinator._is_held = lambda partition: obstacle(TopicPartition(OFFSETS_TOPIC, partition)) is not None
-    coordinator.admin._is_stuck = partial(_is_stuck, broker, coordinator)
     coordinator.startup()
     return coordinator
-
-
-def _is_stuck(broker: BrokerContext, coordinator: GroupCoordinator, group: Group) -> bool:
-    """A blocked directory spares the wait for each lock, of which one write may keep many."""
-    if coordinator._is_held(coordinator.partition_for(group.group_id)):
-        return True
-    return not broker.replica_manager.disks.is_free(group.lock)

@@ -125,7 +125,7 @@ def _directory_number(logs: LogManager, tp: TopicPartition) -> int:
 def _connect_replicas(manager: ReplicaManager, peers: Peers, workers: Workers) -> None:
     """Compaction and repairs ask the other replicas."""
     repairs, env = Repairs(manager.partitions, peers, manager.clock, workers), manager.log_manager.env
-    manager._peers, manager._repairs = peers, repairs
+    manager.peers, manager.repairs = peers, repairs
     env.removable_below = partial(removable_below, manager.partitions, peers)
     env.damage_listeners.append(lambda tp: repairs.look_at([tp]))
 

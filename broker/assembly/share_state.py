@@ -71,10 +71,7 @@ class ShareState:
             scheduler,
             broker.clock,
             broker.metrics,
-        )
-        partitions = broker.replica_manager.partitions
-        self.coordinator._is_held = lambda number: (
-            partitions.availability.obstacle(TopicPartition(SHARE_TOPIC, number)) is not None
+            partial(broker.replica_manager.partitions.availability.is_blocked, SHARE_TOPIC),
         )
         self.persister = RoutingPersister(
             local_broker_id(broker),

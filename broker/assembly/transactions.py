@@ -139,8 +139,8 @@ class Transactions:
             clock=broker.clock,
             workers=broker.workers,
             metrics=broker.metrics,
+            _has_several_disks=lambda: broker.replica_manager.disks.has_several,
         )
-        markers._has_several_disks = lambda: broker.replica_manager.disks.has_several
         self.coordinator = TransactionCoordinator(
             store,
             markers,

@@ -110,11 +110,11 @@ class InternalTopic:
             return
         # The sender of a batch is its place in `writes`.
         run = Run(_COORDINATOR, _always if required_acks == ALL_REPLICAS else _never)
-        is_replicated = appender._append_records(tp, run, enumerate(map(_BATCH, writes)))
+        is_replicated = appender.append_records(tp, run, enumerate(map(_BATCH, writes)))
         written: Iterable[int] = run.batches
         if run.aside:
             for number in filter(run.has_failed, run.aside):
-                writes[number][_ON_DONE](appender._result_of(run, number).error, -1)
+                writes[number][_ON_DONE](appender.result_of(run, number).error, -1)
             written = filterfalse(run.has_failed, run.batches)
         if is_replicated or required_acks != ALL_REPLICAS:
             _call_back(writes, run, written, _NONE)

@@ -16,10 +16,15 @@ from odradek.network.protocol.errors import ErrorCode
 class GroupAdmin:
     """The administrators' side of the coordinator. Thread-safe."""
 
-    def __init__(self, owned: GroupMetadataManager, removal: OffsetRemoval) -> None:
+    def __init__(
+        self,
+        owned: GroupMetadataManager,
+        removal: OffsetRemoval,
+        _is_stuck: Callable[[Group], bool] = lambda group: False,
+    ) -> None:
         self._owned = owned
         self._removal = removal
-        self._is_stuck: Callable[[Group], bool] = lambda group: False
+        self._is_stuck = _is_stuck
         """Whether a write that hangs may keep the group's lock."""
 
     def list_groups(

@@ -8,6 +8,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
+from threading import RLock
 from typing import Any, NamedTuple
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
@@ -93,6 +94,8 @@ class GroupCoordinator:
         new_id: Callable[[], str] | None = None,
         share_services: ShareServices | None = None,
         topic_registry: TopicRegistry | None = None,
+        _is_blocked: Callable[[int], bool] = lambda partition: False,
+        _is_free: Callable[[RLock], bool] = lambda lock: True,
     ) -> None:
         """`new_id` makes the unique part of members' ids; a random uuid unless it is given. Without `share_services`
         there is no `share`, and share groups in the log are only listed. Loaded offsets are checked against
@@ -103,7 +106,7 @@ class GroupCoordinator:
         self._lanes = Lanes(self.scheduler)
         self._expiring: set[int] = set()
         """The partitions whose lane has a round of the expiry. Lock-free: one task adds, and each round discards."""
-        self._is_held: Callable[[int], bool] = lambda partition: False
+        self._is_blocked = _is_blocked
         """Whether the log directory of a partition does not respond."""
         consumer_config = consumer_config or ConsumerGroupConfig()
         meters = GroupMeters(self._metrics)
@@ -148,7 +151,11 @@ class GroupCoordinator:
             lambda: consumer_config.is_served,
             consumer_config.has_kafka4,
         )
-        self.admin = GroupAdmin(self.owned, self.removal)
+        self.admin = GroupAdmin(
+            self.owned,
+            self.removal,
+            lambda group: _is_blocked(self.partition_for(group.group_id)) or not _is_free(group.lock),
+        )
 
     # --- life ---
 
@@ -246,7 +253,7 @@ class GroupCoordinator:
         def run(partition: int) -> None:
             self._expiring.discard(partition)
             groups = [each for each in self.owned._groups_in(partition) if isinstance(each, GroupBase)]
-            if groups and not self._is_held(partition):
+            if groups and not self._is_blocked(partition):
                 self.removal._expire(groups)
 
         for partition in range(self.owned.partitions):

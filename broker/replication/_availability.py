@@ -44,6 +44,9 @@ class Availability:
                     return directory
         return None
 
+    def is_blocked(self, topic: str, number: int) -> bool:
+        return self.obstacle(TopicPartition(topic, number)) is not None
+
     def admit(self, tp: TopicPartition, origin: AppendOrigin | None = None) -> None:
         """Before a request takes the partition's lock; with `origin`, for an append. Raises a retriable `ApiError`.
 

@@ -68,10 +68,10 @@ class LeaderAppender:
         Returns whether all were stored as sent, and the log start offset.
         """
         run = Run.of(group, origin, self._log_for(tp, partition))
-        self._append_run(tp, run, partition)
+        self.append_run(tp, run, partition)
         return run.settle() >= 0, run.log_start_offset
 
-    def _append_writes(
+    def append_writes(
         self,
         timeout_ms: int,
         required_acks: int,
@@ -104,9 +104,9 @@ class LeaderAppender:
                 continue
             run = Run(origin, lambda _: required_acks == -1)
             run.guards, run.transaction_versions = {number: guards.get(tp) for number, guards in guarded}, versions
-            are_replicated &= self._append_records(tp, run, batches.items())
+            are_replicated &= self.append_records(tp, run, batches.items())
             for number in batches:
-                result = results[number][tp] = self._result_of(run, number)
+                result = results[number][tp] = self.result_of(run, number)
                 if run.batches[number][MEMORY] and not result.error:
                     result.conversion = run.info(number).conversion
         for write, of_write in zip(writes, results, strict=True):
@@ -115,11 +115,11 @@ class LeaderAppender:
             else:
                 self.acknowledge(timeout_ms, required_acks, of_write, write.callback)
 
-    def _append_records(self, tp: TopicPartition, run: Run, sent: Iterable[tuple[Any, Any]]) -> bool:
+    def append_records(self, tp: TopicPartition, run: Run, sent: Iterable[tuple[Any, Any]]) -> bool:
         """`_append_run` for senders and their records, which are checked here."""
         partition = self._partitions.get(tp)
         run.add(sent, self._log_for(tp, partition))
-        return self._append_run(tp, run, partition)
+        return self.append_run(tp, run, partition)
 
     def _log_for(self, tp: TopicPartition, partition: Partition | None) -> PartitionLog | Exception:
         """The log to check records for. An append replaces the error with the partition's own."""
@@ -127,7 +127,7 @@ class LeaderAppender:
         log = None if partition is None else partition.log
         return ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER) if log is None else log
 
-    def _append_run(self, tp: TopicPartition, run: Run, partition: Partition | None) -> bool:
+    def append_run(self, tp: TopicPartition, run: Run, partition: Partition | None) -> bool:
         """Append checked batches. Returns whether those that were written are replicated already."""
         try:
             partition = partition or self._partitions.get_or_raise(tp)
@@ -176,7 +176,7 @@ class LeaderAppender:
         result.conversion = None if append.checked is None else append.checked.conversion
         return result
 
-    def _result_of(self, run: Run, sender: Any) -> PartitionAppendResult:
+    def result_of(self, run: Run, sender: Any) -> PartitionAppendResult:
         """The outcome of a batch in the terms of a response. The last offset is known while the run has the batch."""
         if sender in run.aside:
             return _as_result(run.aside[sender], run.log_start_offset)

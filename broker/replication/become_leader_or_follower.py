@@ -183,8 +183,8 @@ class RoleChanges:
         manager.log_dir_moves.go_on(change.partition for change in [*leaders, *followers])
         manager.fetchers.shutdown_idle_threads()
         on_leadership_change(part.leaders, new_followers)
-        if manager._repairs is not None:
-            manager._repairs.look_at(each.topic_partition for each in (*part.leaders, *new_followers))
+        if manager.repairs is not None:
+            manager.repairs.look_at(each.topic_partition for each in (*part.leaders, *new_followers))
         part.reports = reports_of(part.reports.broker_epoch, part.asked)
         part.is_alone = takes_reports and any(_is_alone(change.state) for change in (*leaders, *followers))
 

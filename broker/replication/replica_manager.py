@@ -114,8 +114,8 @@ class ReplicaManager:
         self.remote_tier: RemoteTier | None = None
         self.compare_with_store: Callable[[], None] | None = None
         """Both are set at the start of a broker that has a remote store."""
-        self._peers: Peers | None = None
-        self._repairs: Repairs | None = None
+        self.peers: Peers | None = None
+        self.repairs: Repairs | None = None
         """Both are set where brokers can reach each other."""
         self.is_shutting_down = False
         self._scheduler = scheduler
@@ -165,8 +165,8 @@ class ReplicaManager:
         """Stop fetching, drop waiting operations, write the last checkpoint."""
         self.is_shutting_down = True
         self.disks.drain()
-        if self._repairs is not None:
-            self._repairs.shutdown()
+        if self.repairs is not None:
+            self.repairs.shutdown()
         self.fetchers.shutdown()
         self.log_dir_moves.shutdown()
         self.delayed.shutdown()
@@ -331,7 +331,7 @@ class ReplicaManager:
         Purgatory checks that the append calls for are put on the action queue: the caller may hold locks.
         """
         write = _Write(entries, callback, guards or {}, transaction_version)
-        self.appender._append_writes(timeout_ms, required_acks, [write], origin, internal_topics_allowed)
+        self.appender.append_writes(timeout_ms, required_acks, [write], origin, internal_topics_allowed)
 
     # ------------------------------------------------------------------ fetch
 

@@ -93,11 +93,6 @@ def partition_state(partition: TopicPartition) -> str:
     return f"{TOPICS}/{partition.topic}/partitions/{partition.partition}/state"
 
 
-def _eligibility(partition: TopicPartition) -> str:
-    """Not Kafka's. As a child of the state it shows in that znode's stat, and every controller deletes it."""
-    return f"{partition_state(partition)}/eligible"
-
-
 def delete_topic(name: str) -> str:
     return f"{DELETE_TOPICS}/{name}"
 

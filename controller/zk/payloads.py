@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from typing import Any
 
@@ -349,14 +349,6 @@ class PartitionState:
     recovery_state: int = RECOVERED
     partition_epoch: int = 0
     eligibility: _Eligibility = field(default=_Eligibility(), repr=False)
-
-    def _once_written(self) -> PartitionState:
-        """What is read after this state, whose partition epoch is the expected znode version, has been written."""
-        eligibility = self.eligibility
-        if eligibility.is_stored == eligibility.is_empty:
-            eligibility = replace(eligibility, is_stored=not eligibility.is_empty)
-        state = self.leader, self.leader_epoch, self.isr, self.controller_epoch, self.recovery_state
-        return shared(PartitionState(*state, self.partition_epoch + 1, eligibility))
 
 
 @lru_cache(maxsize=_STATES)

@@ -4,22 +4,17 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 
 from odradek.controller.zk import paths
+from odradek.controller.zk._eligible import decode_eligibility, eligibility_path, once_written, state_write
 from odradek.controller.zk.access import MAX_ATTEMPTS, UNFENCED, ZnodeAccess, expect
-from odradek.controller.zk.ops import Code, Create, Delete, Multi, Response, SetData
+from odradek.controller.zk.ops import Code, Create, Delete, Response, SetData
 from odradek.controller.zk.payloads import (
     PartitionState,
     PayloadError,
     ReplicaAssignment,
     TopicZnode,
-    _Eligibility,
-    _encode,
-    _int,
-    _int_list,
-    _parse,
     decode_partition_state,
     decode_partitions,
     decode_reassignment,
@@ -120,10 +115,10 @@ class TopicZnodes(ZnodeAccess):
                 states[partition] = state, item[1].mzxid
                 if item[1]._children:
                     parents.append(partition)
-        for partition, item in zip(parents, self.read_all([paths._eligibility(each) for each in parents]), strict=True):
+        for partition, item in zip(parents, self.read_all([eligibility_path(each) for each in parents]), strict=True):
             if item is not None:
                 state, zxid = states[partition]
-                states[partition] = shared(replace(state, eligibility=_decode_eligibility(item[0], state))), zxid
+                states[partition] = shared(replace(state, eligibility=decode_eligibility(item[0], state))), zxid
         return states
 
     def create_partition_states(
@@ -146,7 +141,7 @@ class TopicZnodes(ZnodeAccess):
 
         Each result is the state with its new partition epoch, or the code (`BAD_VERSION` if someone else wrote).
         """
-        answers = self.fenced([_state_write(partition, state) for partition, state in states.items()], fence)
+        answers = self.fenced([state_write(partition, state) for partition, state in states.items()], fence)
         return {
             partition: _written(state, answer)
             for (partition, state), answer in zip(states.items(), answers, strict=True)
@@ -239,45 +234,10 @@ class TopicZnodes(ZnodeAccess):
         self.fenced([Delete(paths.PREFERRED_ELECTION)], fence)
 
 
-def _state_write(partition: TopicPartition, state: PartitionState) -> SetData | Multi:
-    """The state and its eligible replicas change in one transaction."""
-    write = SetData(paths.partition_state(partition), encode_partition_state(state), state.partition_epoch)
-    eligibility = state.eligibility
-    if eligibility.is_empty:
-        return Multi((write, Delete(paths._eligibility(partition)))) if eligibility.is_stored else write
-    store = SetData if eligibility.is_stored else Create
-    return Multi((write, store(paths._eligibility(partition), _encode_eligibility(state._once_written()))))
-
-
-def _encode_eligibility(state: PartitionState) -> bytes:
-    """For a state as it is stored. The epochs make it void once a controller that does not know it writes the state."""
-    return _encode(
-        {
-            "version": 1,
-            "leader_epoch": state.leader_epoch,
-            "partition_epoch": state.partition_epoch,
-            "eligible": list(state.eligibility.replicas),
-            "unclean_epoch": state.eligibility.unclean_epoch,
-            **({"restored": True} if state.eligibility.is_restored else {}),
-        }
-    )
-
-
-def _decode_eligibility(data: bytes | None, state: PartitionState) -> _Eligibility:
-    """Empty if it is void or cannot be read, which only makes an election wait for more replicas."""
-    value, what = _parse(data) or {}, "eligible replicas"
-    if (value.get("leader_epoch"), value.get("partition_epoch")) == (state.leader_epoch, state.partition_epoch):
-        with suppress(PayloadError):
-            eligible = tuple(_int_list(value.get("eligible"), what))
-            unclean_epoch = _int(value.get("unclean_epoch"), what)
-            return _Eligibility(eligible, unclean_epoch, is_stored=True, is_restored=value.get("restored") is True)
-    return _Eligibility(is_stored=True)
-
-
 def _written(state: PartitionState, answer: Response) -> PartitionState | Code:
     if answer.code is Code.NODE_EXISTS or (answer.code is Code.NO_NODE and state.eligibility.is_stored):
         return Code.BAD_VERSION  # the znode of the eligible replicas is not as it was read
-    return state._once_written() if answer.ok else answer.code
+    return once_written(state) if answer.ok else answer.code
 
 
 def _same_content(one: PartitionState, other: PartitionState) -> bool:

@@ -10,6 +10,7 @@ from struct import Struct
 from typing import ClassVar, NamedTuple
 
 from odradek.log.errors import CorruptIndexError, LogError, OffsetsOutOfOrderError
+from odradek.log.files._index_entries import OFFSET_ENTRY
 from odradek.log.files.sparse_index import MAX_INT32, SparseIndex
 
 
@@ -26,7 +27,7 @@ class OffsetIndex(SparseIndex[OffsetPosition]):
     __slots__ = ()
 
     ENTRY_SIZE: ClassVar[int] = 8
-    _ENTRY: ClassVar[Struct] = Struct(">ii")
+    _ENTRY: ClassVar[Struct] = OFFSET_ENTRY
     _FIRST: ClassVar[Struct] = Struct(">i")
 
     def _made(self, first: int, second: int) -> OffsetPosition:

@@ -11,6 +11,7 @@ from struct import Struct
 from typing import ClassVar, NamedTuple
 
 from odradek.log.errors import CorruptIndexError, LogError, OffsetsOutOfOrderError
+from odradek.log.files._index_entries import TIME_ENTRY
 from odradek.log.files.sparse_index import MAX_INT32, SparseIndex
 
 
@@ -27,7 +28,7 @@ class TimeIndex(SparseIndex[TimestampOffset]):
     __slots__ = ()
 
     ENTRY_SIZE: ClassVar[int] = 12
-    _ENTRY: ClassVar[Struct] = Struct(">qi")
+    _ENTRY: ClassVar[Struct] = TIME_ENTRY
     _FIRST: ClassVar[Struct] = Struct(">q")
 
     def _made(self, first: int, second: int) -> TimestampOffset:

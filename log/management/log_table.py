@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import threading
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import contextmanager
 from threading import RLock
 
 from odradek.log.errors import LogError
@@ -28,23 +25,6 @@ class LogTable:
         self._counts: Counter[str] = Counter()
         # The partitions that have a current or future log, by topic: the config of every topic is applied at startup.
         self._by_topic: dict[str, set[TopicPartition]] = {}
-        # Where logs are about to be created. Lock-free: single stores and pops.
-        self._places: dict[TopicPartition, str] = {}
-        self._creating: set[TopicPartition] = set()
-        self._created = threading.Condition()
-
-    @contextmanager
-    def _creation_of(self, tp: TopicPartition) -> Iterator[None]:
-        """One thread at a time for each partition, and without `lock`, which a directory that hangs would keep."""
-        with self._created:
-            self._created.wait_for(lambda: tp not in self._creating)
-            self._creating.add(tp)
-        try:
-            yield
-        finally:
-            with self._created:
-                self._creating.remove(tp)
-                self._created.notify_all()
 
     def get(self, tp: TopicPartition, is_future: bool = False) -> PartitionLog | None:
         return (self.future if is_future else self.current).get(tp)

@@ -28,6 +28,7 @@ from odradek.log.files.meta_properties import (
 )
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
+from odradek.log.management._creations import Creations
 from odradek.log.management._scrubber import Scrubber
 from odradek.log.management.deletion import DeletionQueue
 from odradek.log.management.dir_identity import LogDirLayoutError, check_distinct
@@ -99,6 +100,7 @@ class LogManager:
         self._metrics = LogMetrics(metrics)
         self._on_dir_failure = on_dir_failure
         self._table = LogTable()
+        self._creations = Creations()
         self.cleaner: LogCleaner | None = None
         if settings.cleaner_enabled:
             # The cleaner asks for the logs under its own lock, so nothing here calls it under the table's lock.
@@ -360,7 +362,7 @@ class LogManager:
             raise
 
     def _get_or_create(self, tp: TopicPartition, is_new: bool, is_future: bool, topic_id: bytes | None) -> PartitionLog:
-        with self._table._creation_of(tp):
+        with self._creations.of(tp):
             log = self.get_log(tp, is_future)
             if log is None:
                 log = self._create_log(tp, is_new=is_new, is_future=is_future, topic_id=topic_id)
@@ -371,7 +373,7 @@ class LogManager:
     def _create_log(self, tp: TopicPartition, *, is_new: bool, is_future: bool, topic_id: bytes | None) -> PartitionLog:
         if not is_new and self.offline_log_dirs:
             raise StorageError(f"cannot create a log for {tp}: log directories {self.offline_log_dirs} are offline")
-        preferred, place = self.moves.preferred_dir(tp), self._table._places.pop(tp, None)
+        preferred, place = self.moves.preferred_dir(tp), self._creations.places.pop(tp, None)
         if is_future:
             self.moves.check_future(tp)
         candidates = [preferred] if preferred in self.live_log_dirs else self._dirs_by_load(place)
@@ -424,7 +426,7 @@ class LogManager:
                 preferred = self.moves.preferred_dir(tp)
                 path = places[tp] = preferred if preferred in counts else min(usable, key=counts.__getitem__)
                 counts[path] += 1
-        self._table._places.update(places)
+        self._creations.places.update(places)
         return places
 
     def first_dirty_offset(self, log: PartitionLog) -> int:
@@ -485,7 +487,7 @@ class LogManager:
 
         A stray's directory is kept. Returns the log, None if there is none. Raises `StorageError`.
         """
-        self._table._places.pop(tp, None)
+        self._creations.places.pop(tp, None)
         log = self._table.pop(tp, is_future)
         if log is None:
             return None

@@ -12,9 +12,8 @@ from itertools import takewhile
 from struct import Struct
 
 from odradek.log.files._batch_scan import Intact
-from odradek.log.files.offset_index import OffsetIndex
+from odradek.log.files._index_entries import OFFSET_ENTRY, TIME_ENTRY
 from odradek.log.files.sparse_index import MAX_INT32
-from odradek.log.files.time_index import TimeIndex
 from odradek.log.files.txn_index import ENTRY, VERSION, AbortedTxn
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
@@ -47,14 +46,14 @@ class _IndexCheck:
 
 class OffsetIndexCheck(_IndexCheck):
     def __init__(self, stored: bytes | None, offsets: range, is_growing: bool) -> None:
-        super().__init__(OffsetIndex._ENTRY, stored, offsets, is_growing)
+        super().__init__(OFFSET_ENTRY, stored, offsets, is_growing)
         self._previous, self._size = -1, 0
 
     def add(self, found: Intact, is_due: bool) -> None:
         """A new entry has the batch's first offset after damage, since a search for it must not start earlier."""
         relative = (found.batch.last_offset if found.position == self._size else found.first_offset) - self._base
         if is_due and 0 < relative <= MAX_INT32:
-            self._built += OffsetIndex._ENTRY.pack(relative, found.position)
+            self._built += OFFSET_ENTRY.pack(relative, found.position)
         self._size = found.end
         if self._entry is None or self._entry[1] > found.position:
             return
@@ -78,7 +77,7 @@ class OffsetIndexCheck(_IndexCheck):
 
 class TimeIndexCheck(_IndexCheck):
     def __init__(self, stored: bytes | None, offsets: range, is_growing: bool) -> None:
-        super().__init__(TimeIndex._ENTRY, stored, offsets, is_growing)
+        super().__init__(TIME_ENTRY, stored, offsets, is_growing)
         self.largest, self._offset_of_largest = -1, offsets.start
         self._built_up_to = self._previous = -1
 
@@ -101,7 +100,7 @@ class TimeIndexCheck(_IndexCheck):
 
     def _build(self) -> None:
         if self.largest > self._built_up_to and self._offset_of_largest - self._base <= MAX_INT32:
-            self._built += TimeIndex._ENTRY.pack(self.largest, self._offset_of_largest - self._base)
+            self._built += TIME_ENTRY.pack(self.largest, self._offset_of_largest - self._base)
             self._built_up_to = self.largest
 
     def finish(self, *, is_complete: bool) -> tuple[bytes, str]:

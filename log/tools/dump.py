@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import base64
 import os
-import struct
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from odradek.log.errors import CorruptIndexError, InvalidRecordError, LogError
+from odradek.log.files._index_entries import OFFSET_ENTRY, TIME_ENTRY
 from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, OffsetCheckpoint
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
@@ -29,8 +29,6 @@ from odradek.log.records.record import ControlType, Record, control_type_of, ite
 RecordDecoder = Callable[[Record], tuple[str | None, str | None]]
 """Turns a record into the texts of its key and its payload."""
 
-_OFFSET_ENTRY = struct.Struct(">ii")
-_TIME_ENTRY = struct.Struct(">qi")
 _TIMESTAMP_NAMES = {CREATE_TIME: "CreateTime", LOG_APPEND_TIME: "LogAppendTime"}
 
 
@@ -222,7 +220,7 @@ def _content(name: str, data: bytes | None) -> dict[str, Any]:
 
 def _dump_offset_index(path: Path, options: DumpOptions) -> Iterator[Item]:
     base, data = _base_offset(path), path.read_bytes()
-    entries = [(base + delta, position) for delta, position in _OFFSET_ENTRY.iter_unpack(data[: len(data) // 8 * 8])]
+    entries = [(base + delta, position) for delta, position in OFFSET_ENTRY.iter_unpack(data[: len(data) // 8 * 8])]
     if not entries:
         yield Item("note", {"text": f"{path} is empty."})
         return
@@ -246,7 +244,7 @@ def _dump_offset_index(path: Path, options: DumpOptions) -> Iterator[Item]:
 
 def _dump_time_index(path: Path, options: DumpOptions) -> Iterator[Item]:
     base, data = _base_offset(path), path.read_bytes()
-    entries = [(timestamp, base + delta) for timestamp, delta in _TIME_ENTRY.iter_unpack(data[: len(data) // 12 * 12])]
+    entries = [(timestamp, base + delta) for timestamp, delta in TIME_ENTRY.iter_unpack(data[: len(data) // 12 * 12])]
     if options.index_sanity_check:
         if entries and entries[-1][0] < entries[0][0]:
             raise CorruptIndexError(f"{path}: the last timestamp {entries[-1][0]} is below the first, {entries[0][0]}")
@@ -255,7 +253,7 @@ def _dump_time_index(path: Path, options: DumpOptions) -> Iterator[Item]:
         return
     index = _beside(path, ".index")
     offset_data = index.read_bytes() if index.is_file() else b""
-    offsets = [(base + d, p) for d, p in _OFFSET_ENTRY.iter_unpack(offset_data[: len(offset_data) // 8 * 8])]
+    offsets = [(base + d, p) for d, p in OFFSET_ENTRY.iter_unpack(offset_data[: len(offset_data) // 8 * 8])]
     previous = -1
     with _beside(path, ".log").open("rb") as file:
         for number, (timestamp, offset) in enumerate(entries):

@@ -6,6 +6,8 @@ its list fails, and so does an entry that is no longer true.
 
 from __future__ import annotations
 
+import json
+import subprocess
 import sys
 from collections import Counter
 
@@ -37,6 +39,8 @@ BELOW: dict[str, tuple[str, ...]] = {
     "odradek.testing": (*_DAEMON, "odradek.dev", "odradek.container", "odradek"),
 }
 """The layers and modules that each layer may import. `odradek` is the modules directly in that folder."""
+
+CORE = ("broker", "controller", "log", "network", "timer")
 
 ORDERS = {
     "network": """
@@ -194,6 +198,11 @@ class TestProduct:
         known = {" ".join(sorted(circle)) for circle in CIRCLES}
         assert not found - known, "a new circle, or one that has other files than the list says"
         assert not known - found, "a circle that is gone has to leave the list"
+
+    def test_few_objects_use_the_private_members_of_others(self) -> None:
+        check = [sys.executable, "-m", "ruff", "check", "--select", "SLF001", "--output-format", "json"]
+        done = subprocess.run([*check, *CORE], cwd=ROOT, capture_output=True, check=False)
+        assert 0 < len(json.loads(done.stdout)) < 100
 
     def test_nobody_uses_a_private_name_of_another_package(self) -> None:
         assert private_uses(product()) == PRIVATE

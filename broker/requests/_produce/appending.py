@@ -83,11 +83,11 @@ def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
     waits: Waits = []
     for route, run in _runs_of(produces).items():
         # To the partition that the batches were checked for, which a topic of the same name may have replaced since.
-        if not appender._append_run(route.tp, run, route.partition) and (waiters := _waiters_of(run)):
+        if not appender.append_run(route.tp, run, route.partition) and (waiters := _waiters_of(run)):
             waits.append((route, waiters))
         if run.aside:
             for produce in filter(run.has_failed, run.aside):
-                produce.failures[route] = appender._result_of(run, produce)
+                produce.failures[route] = appender.result_of(run, produce)
         run.batches.clear()
     if availability.resignations == resignations:
         return waits
@@ -140,7 +140,7 @@ def _on_replicated(
     with lock:
         for _, produce in waiters:
             if error:
-                result = broker.replica_manager.appender._result_of(produce.runs[route], produce)
+                result = broker.replica_manager.appender.result_of(produce.runs[route], produce)
                 result.error = error
                 produce.failures[route] = result
             produce.waiting -= 1

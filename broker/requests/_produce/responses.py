@@ -102,7 +102,7 @@ def _respond_by_codec(broker: BrokerContext, produce: Produce) -> None:
     names = {}
     for key, name, _, batches in produce.topics:
         names[key] = name or ""
-        results |= {route.tp: appender._result_of(produce.runs[route], produce) for route in batches}
+        results |= {route.tp: appender.result_of(produce.runs[route], produce) for route in batches}
     results |= {route.tp: result for route, result in produce.failures.items()}
     for result in results.values():
         result.conversion = None  # the admission has counted it

@@ -45,6 +45,7 @@ class ShareCoordinator:
         scheduler: Scheduler,
         clock: Clock,
         metrics: Metrics = NULL_METRICS,
+        _is_blocked: Callable[[int], bool] = lambda partition: False,
     ) -> None:
         self._logs = logs
         self._cluster = cluster
@@ -55,7 +56,7 @@ class ShareCoordinator:
         self._ownership: Ownership[Shard] = Ownership(reloads=True)
         self._metrics = ShareCoordinatorMetrics(NULL_METRICS, lambda: 0)
         self._was_elected = False
-        self._is_held: Callable[[int], bool] = lambda partition: False
+        self._is_blocked = _is_blocked
         """Whether the log directory of a partition does not respond. A write that hangs keeps its shard's lock."""
 
     def any_partition(self) -> int | None:
@@ -105,7 +106,7 @@ class ShareCoordinator:
                 raise fault
             if needs_topic and not self._cluster.has_partition(key):
                 raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-            if self._is_held(partition):
+            if self._is_blocked(partition):
                 raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             result, offset = self._apply(partition, shard, operation)
         except ApiError as error:

@@ -53,9 +53,9 @@ class ReplicatedStateLog:
 
     def append(self, batch: bytes | bytearray) -> int:
         run = Run(AppendOrigin.COORDINATOR, lambda _: True)
-        self._appender._append_records(self._tp, run, ((self, batch),))
+        self._appender.append_records(self._tp, run, ((self, batch),))
         if run.has_failed(self):
-            raise ApiError(self._appender._result_of(run, self).error)
+            raise ApiError(self._appender.result_of(run, self).error)
         return run.offsets[self]
 
     def await_replication(self, offset: int, timeout_ms: int, on_done: Callable[[ErrorCode], None]) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from odradek.controller.config import ControllerConfig
 from odradek.controller.zk import paths
+from odradek.controller.zk._eligible import eligibility_path
 from odradek.controller.zk.ops import Delete, SetData
 from odradek.controller.zk.payloads import encode_partition_state
 from odradek.network.protocol._replica_tags import Standing
@@ -73,7 +74,7 @@ def the_last_in_sync_replica_returns_with_half_its_log(site):
     site.start(3)
     site.check_whole(1, 2, 3)
     assert site.standing() == Standing()
-    assert paths._eligibility(TP) not in site.cluster.zookeeper.nodes
+    assert eligibility_path(TP) not in site.cluster.zookeeper.nodes
 
 
 @script

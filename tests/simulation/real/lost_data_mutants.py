@@ -114,7 +114,7 @@ def a_leader_commits_without_the_eligible_replicas(patch):
 
 @mutation(Invariant.CLEAN_ELECTION, another_controllers_write_voids_the_eligible_replicas)
 def eligible_replicas_are_never_void(patch):
-    patch.setattr(topics, "_decode_eligibility", lambda data, state: _Eligibility((3,), is_stored=True))
+    patch.setattr(topics, "decode_eligibility", lambda data, state: _Eligibility((3,), is_stored=True))
 
 
 @mutation(Invariant.ISR_PROPOSED, a_leader_whose_directory_has_failed_keeps_its_isr)
@@ -142,8 +142,8 @@ def nothing_is_set_aside(patch):
 
 @mutation(Invariant.ADMIN_REQUESTS, followers_set_aside_what_an_unclean_election_gives_up)
 def unclean_elections_are_not_stored(patch):
-    real = topics._decode_eligibility
-    patch.setattr(topics, "_decode_eligibility", lambda data, state: replace(real(data, state), unclean_epoch=-1))
+    real = topics.decode_eligibility
+    patch.setattr(topics, "decode_eligibility", lambda data, state: replace(real(data, state), unclean_epoch=-1))
 
 
 @mutation(Invariant.DURABILITY, a_leader_without_its_first_segment_deletes_nothing_and_yields)

@@ -8,9 +8,9 @@ import pytest
 
 from odradek.controller._eligibility import BRIEF_WAIT_MS, Ballot, with_eligibility
 from odradek.controller.leader_election_rules import _elect_by_reports
+from odradek.controller.zk._eligible import decode_eligibility, encode_eligibility
 from odradek.controller.zk._registrations import LogEnd
 from odradek.controller.zk.payloads import PartitionState, _Eligibility
-from odradek.controller.zk.topics import _decode_eligibility, _encode_eligibility
 from odradek.network.protocol._replica_tags import Doubt, EpochStart, Report
 
 REPLICAS = (1, 2, 3)
@@ -159,7 +159,7 @@ def test_no_replica_of_a_restored_isr_becomes_eligible():
     restored = replace(state(-1, (1, 2)), eligibility=_Eligibility(is_restored=True))
     assert with_eligibility(restored, state(-1, (2,)), REPLICAS, 2).eligibility == restored.eligibility
     assert with_eligibility(restored, state(3, (3,)), REPLICAS, 2).eligibility.is_empty
-    assert _decode_eligibility(_encode_eligibility(restored), restored).is_restored
+    assert decode_eligibility(encode_eligibility(restored), restored).is_restored
 
 
 def history(rng):
@@ -196,11 +196,11 @@ def test_whoever_returns_first_the_leader_has_every_committed_record(seed):
 @pytest.mark.parametrize("change", [{"partition_epoch": 1}, {"leader_epoch": 8}])
 def test_stored_eligibility_holds_for_one_write_of_the_state(change):
     stored = state(1, (1,), (2, 3), unclean_epoch=5)
-    data = _encode_eligibility(stored)
-    assert _decode_eligibility(data, stored) == _Eligibility((2, 3), 5, is_stored=True)
-    assert _decode_eligibility(data, replace(stored, **change)) == _Eligibility(is_stored=True)
+    data = encode_eligibility(stored)
+    assert decode_eligibility(data, stored) == _Eligibility((2, 3), 5, is_stored=True)
+    assert decode_eligibility(data, replace(stored, **change)) == _Eligibility(is_stored=True)
 
 
 @pytest.mark.parametrize("data", [None, b"", b"[]", b'{"leader_epoch":7,"partition_epoch":0,"eligible":"2"}'])
 def test_unreadable_eligibility_names_no_replica(data):
-    assert _decode_eligibility(data, state(1, (1,))) == _Eligibility(is_stored=True)
+    assert decode_eligibility(data, state(1, (1,))) == _Eligibility(is_stored=True)

@@ -126,9 +126,9 @@ def test_a_consumer_group_outlives_the_deletion_of_its_offsets():
 def test_offsets_in_a_held_directory_expire_when_their_tombstones_can_be_written():
     store = Store(retention_check_interval_ms=HOUR, offsets_retention_ms=HOUR)
     store.commit(500)
-    store.log.error, store.running.core._is_held = E.KAFKA_STORAGE_ERROR, lambda _: True
+    store.log.error, store.running.core._is_blocked = E.KAFKA_STORAGE_ERROR, lambda _: True
     store.running.advance(2 * HOUR, HOUR)
-    store.log.error, store.running.core._is_held = E.NONE, lambda _: False
+    store.log.error, store.running.core._is_blocked = E.NONE, lambda _: False
     store.running.advance(HOUR, HOUR)
     assert store.running.committed() == store.replayed().committed() == {}
 
