@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 
 from pyspark.sql.datasource import InputPartition
 
-from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
+from odradek.spark_jobs._packing import packed, unpacked
+from odradek.spark_jobs.cluster import ClusterMetadata, _of_task, data_loss_reporter
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import ByOffset, Partition, ReadOptions
 from odradek.spark_jobs.planning import Range, open_ended
@@ -53,9 +54,11 @@ class OdradekReader(FilteredReader):
         options = self._options
         with _metadata(options) as metadata:
             ranges = self._bounds.narrow(plan_batch(metadata, options), metadata)
-            shares = open_ended(divided(metadata, options, ranges))
+            parts = divided(metadata, options, ranges)
+        shares = open_ended(parts)
         planned = frozenset((share.topic, share.partition) for share in shares)
-        return [BatchTask(shares[0] if shares else None, planned), *map(BatchTask, shares[1:])]
+        each = [BatchTask(shares[0] if shares else None, planned), *map(BatchTask, shares[1:])]
+        return packed(each, [part.size for part in parts] or [0], options)
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         for _, batches in self.read_by_range(partition):
@@ -63,10 +66,11 @@ class OdradekReader(FilteredReader):
 
     def read_by_range(self, partition: InputPartition) -> Iterator[tuple[Range, Iterator[pa.RecordBatch]]]:
         """The ranges of a task with their rows, which must be consumed before the next range."""
-        assert isinstance(partition, BatchTask)
+        parts = [each for each in unpacked(partition) if isinstance(each, BatchTask)]
+        assert parts
         filters = self._bounds.filters
         with worker_task(), _metadata(self._options) as metadata:
-            for ranges in ranges_of_task(metadata, self._options, partition):
+            for ranges in (each for part in parts for each in ranges_of_task(metadata, self._options, part)):
                 ids = metadata.topic_ids({each.topic for each in ranges})
                 for each in self._bounds.narrow(ranges, metadata):
                     task = RangePartition(each, metadata.leader(each.topic, each.partition), ids.get(each.topic))
@@ -76,7 +80,7 @@ class OdradekReader(FilteredReader):
 
 def _metadata(options: ReadOptions) -> contextlib.AbstractContextManager[ClusterMetadata | WithoutBrokers]:
     if options.bootstrap_servers:
-        return ClusterMetadata(options)
+        return _of_task(options)
     from odradek.spark_jobs._remote.without_brokers import WithoutBrokers
 
     return contextlib.closing(WithoutBrokers(options))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import TracebackType
 
 from odradek.client._offsets import CONSUMER, find_offsets
@@ -15,6 +15,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import BrokerAddress, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.spark_jobs._kept_clients import clients
 from odradek.spark_jobs.connection import ClientSettings, required_bootstrap
 from odradek.spark_jobs.group_offsets import COMMIT_TIMEOUT_MS, GroupCommits, committed_offsets
 from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
@@ -52,10 +53,10 @@ def open_client(options: ReadOptions, request_timeout_ms: int | None = None) -> 
 class ClusterMetadata:
     """Partitions and offsets for planning. Retries ``fetchOffset.numRetries`` times beyond the client's own."""
 
-    def __init__(self, options: ReadOptions, clock: Clock | None = None) -> None:
+    def __init__(self, options: ReadOptions, clock: Clock | None = None, client: ClusterClient | None = None) -> None:
         self._options = options
         self._clock = SystemClock() if clock is None else clock
-        self.client = open_client(options)
+        self.client = client or open_client(options)
         self._for_group: ClusterClient | None = None
         self._topic_ids: dict[str, bytes] = {}
 
@@ -216,6 +217,14 @@ class ClusterMetadata:
         if failures:
             raise failures.popitem()[1]
         return {partition: found[TopicPartition(*partition)] for partition in wanted}
+
+
+@contextlib.contextmanager
+def _of_task(options: ReadOptions) -> Iterator[ClusterMetadata]:
+    """Over the connections that this worker keeps between its tasks."""
+    access = options.bootstrap_servers or required_bootstrap({}), options.client_id, options.security
+    with clients.borrowed(options.client, *access, TOPIC_PATIENCE_MS, options.receive_buffer_bytes) as client:
+        yield ClusterMetadata(options, client=client)
 
 
 def _patience(failure: Failure, timeout_ms: int) -> int:

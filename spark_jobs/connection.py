@@ -90,8 +90,17 @@ def client_security_of(given: Mapping[str, str]) -> ClientSecurity:
 def socket_wrapper(security: ClientSecurity, clock: Clock) -> SocketWrapper | None:
     """What is done to each connected socket, where the connection is made; None for plain text. Raises OptionError,
     which names the machine, for a file that is not there."""
+    resolved = _resolved_security(security)
     try:
-        return ClientSecurity(tuple(resolve(dict(security.properties), parse_properties).items())).wrapper(clock)
+        return resolved.wrapper(clock)
+    except ValueError as error:
+        raise _told(error) from None
+
+
+def _resolved_security(security: ClientSecurity) -> ClientSecurity:
+    """With the values that its placeholders have now, on this machine. Raises OptionError."""
+    try:
+        return ClientSecurity(tuple(resolve(dict(security.properties), parse_properties).items()))
     except ValueError as error:
         raise _told(error) from None
 

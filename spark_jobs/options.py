@@ -107,6 +107,7 @@ class ReadOptions:
     receive_buffer_bytes: int = -1
     client: ClientSettings = field(default_factory=ClientSettings)
     store: StoreOptions | None = None
+    records_per_task: int | None = None
 
     @classmethod
     def parse(cls, options: Mapping[str, str], *, streaming: bool) -> ReadOptions:
@@ -171,10 +172,18 @@ class ReadOptions:
             receive_buffer_bytes=_buffer_bytes(given, "kafka.receive.buffer.bytes"),
             client=client_settings(given),
             store=store,
+            records_per_task=_records_per_task(given),
         )
 
 
 ALL_COLUMNS = ("key", "value", "topic", "partition", "offset", "timestamp", "timestampType")
+
+
+def _records_per_task(given: Mapping[str, str]) -> int | None:
+    records = positive(given, "odradek.records.per.task")
+    if records is not None and "minpartitions" in given:
+        raise OptionError("options odradek.records.per.task and minPartitions contradict each other; set only one")
+    return records
 
 
 def _store_options(given: Mapping[str, str]) -> StoreOptions | None:

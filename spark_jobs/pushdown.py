@@ -45,7 +45,7 @@ class Bounds:
         for each in bounds.filters:
             if _column(each) == "offset":
                 _narrow(bounds.offset, each)
-            elif _column(each) == "timestamp":
+            elif _column(each) == "timestamp" and holds(each, None) is not True:  # it is null beyond Spark's range
                 _narrow(bounds.timestamp_ms, each)
         return bounds
 

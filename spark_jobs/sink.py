@@ -32,6 +32,7 @@ from odradek.client.transaction import TransactionError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs import effectively_once as once
+from odradek.spark_jobs._kept_clients import clients
 from odradek.spark_jobs.compat import DataSourceStreamArrowWriter
 from odradek.spark_jobs.effectively_once import Marker, Place, Prepared
 from odradek.spark_jobs.encode import records as enc
@@ -139,7 +140,7 @@ class OdradekStreamWriter(DataSourceStreamArrowWriter):
 def write_batches(options: WriteOptions, batches: Iterator[pa.RecordBatch]) -> Written:
     """Runs on executors: encode and send all rows, and wait until they are acknowledged."""
     clock = SystemClock()
-    with task(), _client(options, clock) as client:
+    with task(), _client(options) as client:
         if options.effectively_once:
             return write_once(options, client, clock, once.place_of(options, TaskContext.get()), batches)
         producer = Producer(options, client, clock)
@@ -191,8 +192,8 @@ def _send_all(
     producer.flush()
 
 
-def _client(options: WriteOptions, clock: Clock) -> ClusterClient:
-    return options.client.open(options.bootstrap_servers, options.client_id, options.security, clock)
+def _client(options: WriteOptions) -> contextlib.AbstractContextManager[ClusterClient]:
+    return clients.borrowed(options.client, options.bootstrap_servers, options.client_id, options.security)
 
 
 def _end(
@@ -204,7 +205,7 @@ def _end(
     if options.effectively_once:
         clock = SystemClock()
         prepared = [each.prepared for each in messages if isinstance(each, Written) and each.prepared is not None]
-        with _client(options, clock) as client:
+        with _client(options) as client:
             end(client, clock, options, prepared)
 
 

@@ -6,12 +6,15 @@ batch 0 and stored in it (:mod:`spark_jobs.position`): a replay of that batch re
 
 from __future__ import annotations
 
+import dataclasses
 import logging
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pyspark.sql.datasource import DataSourceStreamReader, InputPartition
+from pyspark.sql.datasource_internal import _SimpleStreamReaderWrapper
 
+from odradek.spark_jobs._packing import DRIVER_TIMEOUT_MS, is_for_driver, read_on_driver
 from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.compat import (
     ReadAllAvailable,
@@ -205,6 +208,9 @@ def _losses(begin: Position, end: Position) -> list[str]:
 class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
     """Spark's view of a :class:`StreamPlanner`; connections are made on first use, on the driver only."""
 
+    _rows: list[pa.RecordBatch] | None = None
+    """Of a small batch that the driver has read, from `partitions` until Spark takes them."""
+
     def __init__(self, options: Mapping[str, str]) -> None:
         self._options = ReadOptions.parse(options, streaming=True)
         if self._options.max_offsets_per_trigger is not None:
@@ -266,10 +272,26 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
             self._commits.commit(from_json(end))
 
     def partitions(self, start: dict[str, Any], end: dict[str, Any]) -> Sequence[InputPartition]:
-        self._last_end = end
+        self._last_end, self._rows = end, None
         ranges = self.planner.ranges(start, end)
         assert self._metadata is not None
-        return tasks(self._metadata, self._options, ranges, Position.parse(end).topic_ids)
+        planned = tasks(self._metadata, self._options, ranges, Position.parse(end).topic_ids)
+        if is_for_driver(planned):
+            timeout_ms = min(self._options.poll_timeout_ms, DRIVER_TIMEOUT_MS)
+            options = dataclasses.replace(self._options, poll_timeout_ms=timeout_ms)
+            self._rows = read_on_driver(read_range(options, planned[0]))
+        return planned
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """Right after `partitions`, Spark takes the rows of a reader of its "simple" class and keeps them in the JVM,
+        so that the task needs no Python worker. At other times it would not ask such a reader for the latest offsets.
+        """
+        return type(self) if self._rows is None else _SimpleStreamReaderWrapper
+
+    def getCache(self, start: dict[str, Any], end: dict[str, Any]) -> Iterator[pa.RecordBatch]:
+        rows, self._rows = self._rows, None
+        return iter(rows or ())
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         return read_range(self._options, partition)

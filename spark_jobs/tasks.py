@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pyspark.sql.datasource import InputPartition
@@ -18,6 +18,7 @@ from pyspark.sql.types import (
     TimestampType,
 )
 
+from odradek.spark_jobs._packing import packed, unpacked
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.planning import Range, split
 
@@ -65,10 +66,11 @@ class RangePartition(InputPartition):
 def tasks(
     metadata: ClusterMetadata, options: ReadOptions, ranges: list[Range], topic_ids: Mapping[str, bytes] | None = None
 ) -> list[InputPartition]:
-    """Tasks of these ranges, split as the options say."""
+    """Tasks of these ranges, split and packed as the options say."""
     parts = divided(metadata, options, ranges)
     ids = topic_ids or {}
-    return [RangePartition(part, metadata.leader(part.topic, part.partition), ids.get(part.topic)) for part in parts]
+    each = [RangePartition(part, metadata.leader(part.topic, part.partition), ids.get(part.topic)) for part in parts]
+    return packed(each, [part.size for part in parts], options)
 
 
 def divided(metadata: ClusterMetadata | WithoutBrokers, options: ReadOptions, ranges: list[Range]) -> list[Range]:
@@ -82,17 +84,19 @@ def divided(metadata: ClusterMetadata | WithoutBrokers, options: ReadOptions, ra
 
 def read_range(
     options: ReadOptions, task: InputPartition, row_filter: RowFilter | None = None
-) -> Iterator[pa.RecordBatch]:
-    """Runs on executors: fetch and decode one range, and give the rows that the filter lets pass."""
-    if not isinstance(task, RangePartition):  # Spark makes one of its own where there is nothing to read
+) -> Generator[pa.RecordBatch, None, None]:
+    """Fetch and decode the ranges of a task, and give the rows that the filter lets pass."""
+    parts = [each for each in unpacked(task) if isinstance(each, RangePartition)]
+    if not parts:  # Spark makes a task of its own where there is nothing to read
         return
     # Imported by the tasks that need them: each new Python worker pays for what is imported at its start.
-    from odradek.spark_jobs.cluster import ClusterMetadata
+    from odradek.spark_jobs.cluster import _of_task
     from odradek.spark_jobs.worker import task as worker_task
 
-    with worker_task(), ClusterMetadata(options) as cluster:
-        batches = fetch_rows(cluster, options, task)
-        yield from batches if row_filter is None else row_filter.apply(batches)
+    with worker_task(), _of_task(options) as cluster:
+        for part in parts:
+            batches = fetch_rows(cluster, options, part)
+            yield from batches if row_filter is None else row_filter.apply(batches)
 
 
 def fetch_rows(

@@ -6,7 +6,10 @@ import contextlib
 import gc
 from collections.abc import Iterator
 
+from pyspark import TaskContext
+
 from odradek.network.allocator import keep_freed_memory
+from odradek.spark_jobs import _warmup
 
 _state = {"memory": False, "garbage": False}
 
@@ -22,6 +25,7 @@ def task() -> Iterator[None]:
     if not _state["memory"]:
         _state["memory"] = True
         keep_freed_memory()
+        _warmup.allowance.rows = 0 if TaskContext.get() is None else _warmup.ROWS
     try:
         yield
     finally:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import selectors
 import threading
 from collections import OrderedDict
 from collections.abc import Iterator
@@ -136,6 +137,10 @@ class ConnectionPool:
                 idle = self._idle.get(address)
                 if idle:
                     connection = idle.pop()
+                    if _was_closed_by_peer(connection):
+                        connection.close()
+                        self._forget_one(address)
+                        continue
                     self._busy.add(connection)
                     return connection
                 if self._open.get(address, 0) < CONNECTIONS_PER_BROKER:
@@ -212,6 +217,13 @@ class ConnectionPool:
             if not self._open[address]:
                 del self._open[address]
             self._condition.notify()
+
+
+def _was_closed_by_peer(connection: Connection) -> bool:
+    """Nothing else makes an idle connection readable. A request on it would fail, and not all can be repeated."""
+    with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:  # poll needs no descriptor
+        selector.register(connection.fileno(), selectors.EVENT_READ)
+        return bool(selector.select(0))
 
 
 def choose_version(api_key: int, served: Versions, max_version: int | None = None) -> int:

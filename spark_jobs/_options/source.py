@@ -97,6 +97,13 @@ SOURCE = [
         "Maximum number of records in one Spark partition; larger offset ranges are split. Unlike the "
         "connector, Odradek also splits batch reads that end at `latest`.",
     ),
+    ours(
+        "odradek.records.per.task",
+        "RS",
+        "none",
+        "Packs small partitions into tasks of up to this many records. The driver itself reads a micro-batch of one "
+        "such task, up to 10,000 records and 8 MiB. Cannot be combined with `minPartitions`.",
+    ),
     same(
         "maxOffsetsPerTrigger",
         "S",

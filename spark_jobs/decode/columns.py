@@ -4,10 +4,14 @@ Binary values are copied once, into memory of just their size. Without the compi
 array is laid over the raw buffer, whose odd slots are the values and whose even slots are the bytes between them, and
 ``take`` copies the odd ones, into memory that grows meanwhile. That needs positions in ascending order, which the walk
 gives. Both need buffers below 2 GiB, which the decoder guarantees.
+
+Arrays are laid over buffers, because ``pa.array`` imports pandas, which a new worker would pay for.
 """
 
 from __future__ import annotations
 
+import functools
+import logging
 from typing import Any
 
 import numpy as np
@@ -16,6 +20,10 @@ import pyarrow as pa
 
 from odradek.spark_jobs.decode import walk
 from odradek.spark_jobs.decode.walk import COMPILED, Int64s
+
+logger = logging.getLogger("spark_jobs.decode")
+
+_MAX_MILLISECONDS = (2**63 - 1) // 1000
 
 HEADER_TYPE = pa.struct([pa.field("key", pa.string()), pa.field("value", pa.binary())])
 HEADERS_TYPE = pa.list_(HEADER_TYPE)
@@ -79,23 +87,46 @@ def headers_column(data: Any, records: Int64s, headers: Int64s) -> pa.Array:
     names = gather(data, headers, walk.HEADER_KEY_START, walk.HEADER_KEY_END)
     values = gather(data, headers, walk.HEADER_VALUE_START, walk.HEADER_VALUE_END)
     pairs = pa.StructArray.from_arrays([_as_text(names), values], fields=list(HEADER_TYPE))
-    mask = pa.array(none) if bool(none.any()) else None
-    return pa.ListArray.from_arrays(pa.array(offsets), pairs, type=HEADERS_TYPE, mask=mask)
+    return pa.Array.from_buffers(HEADERS_TYPE, len(records), [_validity(none), pa.py_buffer(offsets)], children=[pairs])
+
+
+def _validity(nulls: npt.NDArray[np.bool_]) -> pa.Buffer | None:
+    return pa.py_buffer(np.packbits(~nulls, bitorder="little")) if nulls.any() else None
 
 
 def _as_text(names: pa.Array) -> pa.Array:
     try:
-        return names.cast(pa.string())
+        texts = names.view(pa.string())
+        texts.validate(full=True)
+        return texts
     except pa.ArrowInvalid:
         # Java decodes header names leniently; so does this.
         return pa.array([name.decode("utf-8", "replace") for name in names.to_pylist()], pa.string())
 
 
 def timestamps(milliseconds: npt.NDArray[np.int64]) -> pa.Array:
-    """Microseconds since the epoch in UTC, as Spark keeps them."""
-    return pa.array(milliseconds * 1000).view(TIMESTAMP_TYPE)
+    """Microseconds since the epoch in UTC, as Spark keeps them; null for a time that it cannot hold."""
+    validity = _validity((milliseconds > _MAX_MILLISECONDS) | (milliseconds < -_MAX_MILLISECONDS))
+    if validity is not None:
+        _warn_of_timestamps()
+    return pa.Array.from_buffers(TIMESTAMP_TYPE, len(milliseconds), [validity, pa.py_buffer(milliseconds * 1000)])
+
+
+@functools.cache
+def _warn_of_timestamps() -> None:
+    logger.warning("a record's timestamp is beyond Spark's range and reads as null; producers must send milliseconds")
+
+
+def _integers(values: npt.NDArray[Any], type_: pa.DataType) -> pa.Array:
+    """A column without nulls, of values that fit the type."""
+    return pa.Array.from_buffers(type_, len(values), [None, pa.py_buffer(values.astype(f"i{type_.byte_width}"))])
 
 
 def constant(value: object, type_: pa.DataType, count: int) -> pa.Array:
     """A column of one value."""
+    if isinstance(value, int) and type_ == pa.int32():
+        return _integers(np.full(count, value, np.int32), type_)
+    if isinstance(value, str) and type_ == pa.string() and len(text := value.encode()) * count < 2**31:
+        offsets = np.arange(count + 1, dtype=np.int32) * len(text)
+        return pa.Array.from_buffers(type_, count, [None, pa.py_buffer(offsets), pa.py_buffer(text * count)])
     return pa.repeat(pa.scalar(value, type_), count)

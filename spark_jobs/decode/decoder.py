@@ -24,6 +24,7 @@ from odradek.log.records.visibility import is_hidden
 from odradek.spark_jobs.compiled import new_buffer
 from odradek.spark_jobs.decode import columns as col
 from odradek.spark_jobs.decode import walk
+from odradek.spark_jobs.decode.columns import _integers
 from odradek.spark_jobs.decode.walk import Int64s
 
 CONTROL = 0x20
@@ -226,7 +227,7 @@ class Decoder:
             elif name == "partition":
                 arrays.append(col.constant(self.partition, pa.int32(), count))
             elif name == "offset":
-                arrays.append(pa.array(records[:, walk.OFFSET]))
+                arrays.append(_integers(records[:, walk.OFFSET], pa.int64()))
             elif name == "timestamp":
                 arrays.append(col.timestamps(records[:, walk.TIMESTAMP]))
             elif name == "timestampType":
@@ -251,7 +252,7 @@ class Decoder:
                 "topic": [self.topic] * len(found),
                 "partition": [self.partition] * len(found),
                 "offset": [r.offset for r in found],
-                "timestamp": np.array([r.timestamp for r in found], np.int64) * 1000,
+                "timestamp": col.timestamps(np.array([r.timestamp for r in found], np.int64)),
                 "timestampType": [entry.timestamp_type] * len(found),
                 "headers": [None] * len(found),
             }
@@ -279,7 +280,7 @@ def _timestamp_types(rows: Int64s, records: Int64s) -> pa.Array:
     if append_time.all():
         return col.constant(1, pa.int32(), len(records))
     batch_of = np.searchsorted(rows[:, walk.BASE_OFFSET], records[:, walk.OFFSET], side="right") - 1
-    return pa.array(append_time[batch_of].astype(np.int32))
+    return _integers(append_time[batch_of], pa.int32())
 
 
 def next_offset_after(records: memoryview) -> int | None:

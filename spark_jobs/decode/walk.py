@@ -14,6 +14,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from odradek.spark_jobs._warmup import compiled_when_warm
 from odradek.spark_jobs.compiled import COMPILED, as_buffer, compiled
 
 __all__ = ["COMPILED", "as_buffer", "copy_values", "scan_batches", "total_bytes", "walk_records"]
@@ -61,7 +62,7 @@ def scan_batches(data: Any, length: int) -> Int64s:
     Stops before a batch that is cut off, as fetch answers may end in one. A size that no batch can have ends the
     scan with a row whose SIZE is -1 at its position. Of magic 0 and 1 only position, size and magic are filled.
     """
-    table = np.zeros((min(length // LEGACY_HEADER_BYTES + 1, 4096), BATCH_COLUMNS), dtype=np.int64)
+    table = np.zeros((min(length // LEGACY_HEADER_BYTES + 1, 256), BATCH_COLUMNS), dtype=np.int64)
     at = found = 0
     while True:
         found, at, more = _scan(data, at, length, table, found)
@@ -72,7 +73,7 @@ def scan_batches(data: Any, length: int) -> Int64s:
         table = grown
 
 
-@compiled
+@compiled_when_warm
 def _scan(data: Any, at: int, length: int, table: Int64s, found: int) -> tuple[int, int, int]:
     """Go on at a position with so many rows found: (rows found, position, 1 when the table is full, else 0)."""
     while at + LEGACY_HEADER_BYTES <= length:
@@ -102,7 +103,7 @@ def _scan(data: Any, at: int, length: int, table: Int64s, found: int) -> tuple[i
     return found, at, 0
 
 
-@compiled
+@compiled_when_warm
 def walk_records(
     data: Any,
     batches: Int64s,
@@ -202,7 +203,7 @@ def walk_records(
     return kept, header_rows, -1
 
 
-@compiled
+@compiled_when_warm
 def total_bytes(table: Int64s, start: int, end: int) -> tuple[int, int]:
     """Of the values from one column to the other: (bytes, nulls)."""
     total = 0
@@ -215,7 +216,7 @@ def total_bytes(table: Int64s, start: int, end: int) -> tuple[int, int]:
     return total, nulls
 
 
-@compiled
+@compiled_when_warm
 def copy_values(data: Any, table: Int64s, start: int, end: int, values: Any, offsets: Int32s) -> None:
     """Copy the values behind each other, and write where each begins and the last ends."""
     at = 0

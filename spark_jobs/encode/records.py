@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from odradek.spark_jobs._warmup import compiled_when_warm
 from odradek.spark_jobs.compiled import compiled
 
 Int64s = npt.NDArray[np.int64]
@@ -61,7 +62,7 @@ def _bytes_size(start: int, end: int) -> int:
     return 1 if end < 0 else _zigzag_size(end - start) + end - start
 
 
-@compiled
+@compiled_when_warm
 def encode_records(
     rows: Int64s,
     keys: Any,
@@ -133,7 +134,7 @@ def encode_records(
     return batches, at
 
 
-@compiled
+@compiled_when_warm
 def hash_keys(keys: Any, edges: Int64s, hashes: Int64s) -> None:
     """Murmur2 of every key, as Kafka's own clients place records (positive, 31 bits); a null key gets -1."""
     m = 0x5BD1E995

@@ -1,0 +1,67 @@
+"""Small ranges in fewer tasks, and a stream's small batches without a Python worker."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+from collections.abc import Generator, Sequence
+from typing import TYPE_CHECKING
+
+from pyspark.sql.datasource import InputPartition
+
+from odradek.spark_jobs.options import ReadOptions
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+logger = logging.getLogger("spark_jobs.packing")
+
+DRIVER_RECORDS, DRIVER_BYTES, DRIVER_TIMEOUT_MS = 10_000, 8 * 1024 * 1024, 5_000
+"""The most that the driver reads of a batch, and how long it tries."""
+
+
+class Packed(InputPartition):
+    """One task that does these in turn. `size` is the number of their offsets."""
+
+    def __init__(self) -> None:
+        super().__init__(None)
+        self.tasks: list[InputPartition] = []
+        self.size = 0
+
+
+def packed(tasks: Sequence[InputPartition], sizes: Sequence[int], options: ReadOptions) -> list[InputPartition]:
+    """Neighbouring tasks are joined up to the options' limit. A replayed batch gets the same tasks."""
+    if options.records_per_task is None:
+        return list(tasks)
+    limit = min(options.records_per_task, options.max_records_per_partition or options.records_per_task)
+    packs: list[Packed] = []
+    for task, size in zip(tasks, sizes, strict=True):
+        if not packs or packs[-1].size + size > limit:
+            packs.append(Packed())
+        packs[-1].tasks.append(task)
+        packs[-1].size += size
+    return list(packs)
+
+
+def unpacked(task: InputPartition) -> list[InputPartition]:
+    return task.tasks if isinstance(task, Packed) else [task]
+
+
+def is_for_driver(tasks: Sequence[InputPartition]) -> bool:
+    """Spark takes rows from the driver only for a batch of one task."""
+    return len(tasks) == 1 and isinstance(tasks[0], Packed) and tasks[0].size <= DRIVER_RECORDS
+
+
+def read_on_driver(batches: Generator[pa.RecordBatch, None, None]) -> list[pa.RecordBatch] | None:
+    """None if they are too large or cannot be read. The task then reads them, with Spark's retries and errors."""
+    found, size = [], 0
+    try:
+        with contextlib.closing(batches):
+            for batch in batches:
+                found.append(batch)
+                if (size := size + batch.nbytes) > DRIVER_BYTES:
+                    return None
+    except Exception as error:
+        logger.info("the driver leaves a batch to the executors: %s", error)
+        return None
+    return found

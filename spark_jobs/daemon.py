@@ -1,0 +1,18 @@
+"""PySpark's daemon, which first imports what the ``odradek`` format needs, so that the workers it forks need not.
+
+Set ``spark.python.daemon.module`` to ``odradek.spark_jobs.daemon``. Odradek must be installed on the executors.
+"""
+
+if __name__ == "__main__":
+    import gc
+    import importlib
+
+    from pyspark import daemon
+
+    for name in ("worker", "sql.worker.plan_data_source_read", "sql.worker.write_into_data_source"):
+        importlib.import_module(f"pyspark.{name}")
+    for name in ("source", "stream", "batch", "fetcher", "decode.decoder", "sink", "schemas.apply"):
+        importlib.import_module(f"odradek.spark_jobs.{name}")
+    importlib.import_module("pandas")  # Arrow imports it for the first array that is built from Python values
+    gc.freeze()  # a collection in a worker would copy every page
+    daemon.manager()
