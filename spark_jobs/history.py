@@ -14,6 +14,7 @@ from odradek.schemas.registry import open_registry
 from odradek.spark_jobs._driver.batches import with_defaults
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Files
+from odradek.spark_jobs._packing import unpacked
 from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.compat import ReadAllAvailable
 from odradek.spark_jobs.jobs.table import checkpoint_name
@@ -21,9 +22,11 @@ from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.position import INITIAL, Position
 from odradek.spark_jobs.resolve import earliest
+from odradek.spark_jobs.schemas.apply import _is_decimal
 from odradek.spark_jobs.stream import StreamPlanner
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._contract import check_values
+from odradek.spark_jobs.tables._layout import layout_of, split_columns
 from odradek.spark_jobs.tables._progress import locate
 from odradek.spark_jobs.tables._tail import Decoding, read_tail
 from odradek.spark_jobs.tables._views import open_view
@@ -57,6 +60,7 @@ def read_history(
     password: str | None = None,
     ca: str | None = None,
     context: str | None = None,
+    json_integers: str = "bigint",
 ) -> DataFrame:
     """The current version of the append table at ``path``, followed by the records that its topics have received since.
 
@@ -75,9 +79,11 @@ def read_history(
         if name.lower().startswith(_NOT_ALLOWED):
             raise OptionError(f"option {name} is not valid in read_history; filter the DataFrame instead")
     read = ReadOptions.parse(with_defaults(options), streaming=False)
-    values: Decoding = RawValues() if json_schema is None else JsonValues(json_schema)
+    is_decimal = _is_decimal(json_integers)
+    values: Decoding = RawValues() if json_schema is None else JsonValues(json_schema, is_decimal)
     if registry is not None:
-        values = RegistryValues(open_registry(registry, user=user, password=password, ca=ca, context=context), message)
+        found = open_registry(registry, user=user, password=password, ca=ca, context=context)
+        values = RegistryValues(found, message, is_decimal)
     try:
         with _configured(spark, {SUBSTITUTION: "false"}):
             files = Files(spark, path.rstrip("/"))
@@ -101,6 +107,8 @@ def _joined(spark: Any, table: Table, reached: Position | None, options: ReadOpt
     if isinstance(values, RawValues) and any((each.name, each.dataType) != ("value", t.BinaryType()) for each in typed):
         raise ValueError("the table has decoded columns; pass the registry or json_schema that it is written with")
     check_values(table, values)
+    for warning in split_columns(layout_of(table).root):
+        logger.warning("%s", warning)
     start = note.position
     if start is not None:
         wanted = {each: at for each, at in start.offsets.items() if options.subscription.matches(each[0])}
@@ -134,7 +142,9 @@ def _tasks(options: ReadOptions, start: Position | None) -> list[Any]:
                     f"the table ends at offset {each.start} of {each.topic}-{each.partition}, and the topic now starts "
                     f"at {first}"
                 )
-        return tasks(metadata, options, ranges, Position.parse(end).topic_ids)
+        return [
+            part for each in tasks(metadata, options, ranges, Position.parse(end).topic_ids) for part in unpacked(each)
+        ]
 
 
 def _widened(rows: DataFrame, schema: Any) -> DataFrame:

@@ -16,11 +16,13 @@ from typing import Any
 import fastjsonschema
 import jsonschema
 
+from odradek.schemas._json_costs import limited, linear
 from odradek.schemas._json_nodes import NOTHING, Node, Translation, children, mapped
 from odradek.schemas._json_patterns import python_pattern
 
 _DRAFT_7 = "http://json-schema.org/draft-07/schema#"
 _BEYOND_DRAFT_7 = {"unevaluatedItems", "unevaluatedProperties", "minContains", "maxContains"}
+_LINEAR_FORMATS = {"date", "date-time", "time", "ipv4", "ipv6", "uuid"}
 _INLINED_LEVELS = 4
 """Python limits the nesting of generated code."""
 
@@ -32,8 +34,12 @@ def _multiple_of(validator: Any, step: Any, value: Any, _: Node) -> Iterator[Exc
 
 
 def _pattern(validator: Any, pattern: str, value: Any, _: Node) -> Iterator[Exception]:
-    if validator.is_type(value, "string") and not re.search(python_pattern(pattern), value):
+    if validator.is_type(value, "string") and not _matcher(python_pattern(pattern)).search(value):
         yield jsonschema.ValidationError(f"{value!r} does not match {pattern!r}")
+
+
+def _matcher(pattern: str) -> Any:
+    return linear(pattern) or re.compile(pattern)
 
 
 def _format(validator: Any, name: str, value: Any, _: Node) -> Iterator[Exception]:
@@ -76,7 +82,9 @@ def translated(
             node["patternProperties"] = _by_python_pattern(node["patternProperties"])
         if id(node) in translation.formats:
             node["format"] = translation.formats[id(node)]
-    return translation.root, _by_jsonschema if any(map(_needs_jsonschema, nodes)) else _by_fastjsonschema
+    if any(map(_needs_jsonschema, nodes)):
+        return translation.root, lambda node: limited(_by_jsonschema(node))
+    return translation.root, _by_fastjsonschema
 
 
 def _reached(root: Node) -> tuple[list[Node], Counter[int]]:
@@ -91,8 +99,15 @@ def _reached(root: Node) -> tuple[list[Node], Counter[int]]:
 
 
 def _by_fastjsonschema(root: Node) -> Callable[[Any], Any]:
-    found: Callable[[Any], Any] = fastjsonschema.compile(_in_draft_7(root, _reached(root)[1]), use_default=False)
-    return found
+    nodes, uses = _reached(root)
+    found: Callable[[Any], Any] = fastjsonschema.compile(_in_draft_7(root, uses), use_default=False)
+    patterns = [python_pattern(each["pattern"]) for each in nodes if "pattern" in each]
+    patterns += [pattern for each in nodes for pattern in each.get("patternProperties", ())]
+    # The library has no argument for another engine, but its code looks each pattern up there.
+    found.__globals__["REGEX_PATTERNS"].update({each: _matcher(each) for each in patterns})
+    is_tree = all(uses[id(each)] == 1 or not list(children(each)) for each in nodes)
+    has_slow = any("uniqueItems" in each or each.get("format", "date") not in _LINEAR_FORMATS for each in nodes)
+    return found if is_tree and not has_slow and all(map(linear, patterns)) else limited(found)
 
 
 def _by_python_pattern(schemas: dict[str, Node]) -> dict[str, Node]:

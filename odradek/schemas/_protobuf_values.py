@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 
@@ -15,3 +16,19 @@ def message_to_json(message: Any) -> Any:
         preserving_proto_field_name=True,
         descriptor_pool=message.DESCRIPTOR.file.pool,
     )
+
+
+def serialized(message: Any) -> bytes:
+    """Raises ValueError. The library can crash the process while it names the required fields that are missing."""
+    if not message.IsInitialized():
+        missing = ",".join(_missing(message))
+        raise ValueError(f"Message {message.DESCRIPTOR.full_name} is missing required fields: {missing}")
+    return bytes(message.SerializeToString(deterministic=True))
+
+
+def _missing(message: Any) -> Iterator[str]:
+    yield from (each.name for each in message.DESCRIPTOR.fields if each.is_required and not message.HasField(each.name))
+    for field, value in message.ListFields():
+        for each in value.values() if isinstance(value, Mapping) else value if field.is_repeated else [value]:
+            if hasattr(each, "IsInitialized"):
+                yield from (f"{field.name}.{name}" for name in _missing(each))

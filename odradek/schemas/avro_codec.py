@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 from typing import Any
 
+from odradek.schemas._avro_checks import check_payload
 from odradek.schemas._avro_values import to_json, with_length
 from odradek.schemas.avro import parse_avro, read_payload
 from odradek.schemas.avro_scalars import scalar_from_json, shown
@@ -18,12 +19,12 @@ Path = tuple[str | int, ...]
 
 
 class AvroCodec:
-    """For one schema. Raises UnsupportedSchemaError."""
+    """For one schema, or a `part` of it. Raises UnsupportedSchemaError."""
 
-    def __init__(self, schema: Schema) -> None:
+    def __init__(self, schema: Schema, part: AvroType | None = None) -> None:
         self._id = schema.id
         try:
-            self._root = avro_type(*parse_avro(schema))
+            self._root = part or avro_type(*parse_avro(schema))
             self._reading = ReadingSchema(self._root)
             self._writing = WritingSchema(self._root)
         except RecursionError:
@@ -34,6 +35,7 @@ class AvroCodec:
     def decode(self, payload: bytes) -> Any:
         """Raises RecordError."""
         payload = with_length(self._root, payload)
+        check_payload(self._id, self._root, payload)
         try:
             return read_payload(self._id, self._reading.parsed, payload, lambda top: to_json(self._root, top["value"]))
         except RecordError as error:

@@ -44,8 +44,6 @@ def scalar_to_json(avro: AvroType, value: Any) -> Any:
         return value if kind == "double" else _shortest(value)
     if avro.logical is None:
         return base64.b64encode(value).decode()
-    if len(value) * 2 > MAX_DECIMAL_DIGITS:
-        raise ValueError(f"a decimal of {len(value)} bytes is too long")
     return decimal_text(value, avro.attributes.get("scale", 0))
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from odradek.schemas._protobuf_values import message_to_json
+from odradek.schemas._protobuf_values import message_to_json, serialized
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.framing import message_path, path_bytes
 from odradek.schemas.protobuf import chosen_message, compile_schema, message_paths, messages_by_path
@@ -72,7 +72,7 @@ class ProtobufCodec:
             raise RecordError(f"expected an object for the message {self._message}")
         try:
             message = json_format.ParseDict(value, self._class(self._message)(), descriptor_pool=self._file.pool)
-            payload: bytes = message.SerializeToString(deterministic=True)
+            payload = serialized(message)
         except Exception as error:  # ParseError, EncodeError, and TypeError for a value of the wrong shape
             raise RecordError(_reason(str(error))) from None
         return path_bytes(self._paths[self._message]) + payload

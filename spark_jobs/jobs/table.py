@@ -182,6 +182,7 @@ def _values(
     message: str | None,
     decode: bool = False,
     kafka: Mapping[str, str] | None = None,
+    json_integers: str = "bigint",
     **client: str | None,
 ) -> Values:
     """The decoding that the options ask for. Raises click.UsageError."""
@@ -210,8 +211,8 @@ def _values(
             login |= {name: login.get(name) or os.environ.get(each) or None for name, each in _LOGIN_VARIABLES.items()}
             login["password"] = os.environ.get(PASSWORD_VARIABLE) if login["user"] else None
             login |= {name: login[name] or each for name, each in defaults.items()}
-            return RegistryValues(open_registry(registry, **login), message)
-        return RawValues() if json_schema is None else JsonValues(read_text(json_schema))
+            return RegistryValues(open_registry(registry, **login), message, json_integers == "decimal")
+        return RawValues() if json_schema is None else JsonValues(read_text(json_schema), json_integers == "decimal")
     except (OSError, ValueError, RegistryError, UnsupportedSchemaError) as error:
         option = "--schema-registry" if json_schema is None else f"--json-schema {json_schema}"
         raise click.UsageError(f"{option}: {error}") from None
@@ -246,6 +247,12 @@ def _values(
 @click.option("--registry-ca", metavar="FILE", help="PEM file with the certificate authority of the registry.")
 @click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
 @click.option("--message", metavar="NAME", help="Protobuf message type. Default: the first in each schema.")
+@click.option(
+    "--json-integers",
+    type=click.Choice(["bigint", "decimal"]),
+    default="bigint",
+    help="Type of new columns for a JSON Schema's integers; decimal also holds unsigned 64-bit ones. Default: bigint.",
+)
 @click.option(
     "--schema-columns/--no-schema-columns",
     default=None,

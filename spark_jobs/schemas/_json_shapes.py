@@ -12,6 +12,7 @@ from urllib.parse import unquote
 
 import pyarrow as pa
 
+from odradek.schemas._exact import json_integer
 from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.json_schema import ONLY_LOCAL
 from odradek.spark_jobs.schemas._shapes import ARRAY, MAP, RECORD, SCALAR, TIMESTAMP, Branch, Shape
@@ -19,6 +20,8 @@ from odradek.spark_jobs.schemas._shapes import ARRAY, MAP, RECORD, SCALAR, TIMES
 MAX_DEPTH = 64
 MAX_SUBSCHEMAS = 20_000
 """Subschemas, counted at every use."""
+UNSIGNED = pa.decimal128(20, 0)
+"""The type of integers, on request: it holds those of 64 bits with and without a sign."""
 
 _SCALARS = {"string": pa.string(), "integer": pa.int64(), "number": pa.float64(), "boolean": pa.bool_()}
 _PYTHON_TYPES: dict[str, tuple[type, ...]] = {
@@ -198,13 +201,13 @@ def _with_optional(limits: Limits, outcomes: list[Limits]) -> Limits:
     return replace(limits, properties=properties, items=items)
 
 
-def json_shape(limits: Limits) -> Shape:
+def json_shape(limits: Limits, integer: pa.DataType = _SCALARS["integer"]) -> Shape:
     """The shape of the values within these limits."""
     if limits.kinds is None and not limits.properties and not limits.items:
         return replace(_ANY_SHAPE, default=limits.default)
     kinds = _ALL if limits.kinds is None else limits.kinds
     names = [name for name in _PYTHON_TYPES if name in kinds and (name != "integer" or "number" not in kinds)]
-    branches = tuple(_branch(name, limits) for name in names)
+    branches = tuple(_branch(name, limits, integer) for name in names)
     is_untyped = len(kinds) != 1 or (names == ["array"] and limits.items is None)
     is_untyped |= limits.needs_text and names[:1] in (["object"], ["array"])
     fits = any(type(limits.default) in _PYTHON_TYPES[name] for name in names)
@@ -212,14 +215,16 @@ def json_shape(limits: Limits) -> Shape:
     return Shape(branches, _chooser(names), is_json=True, is_untyped=is_untyped, default=default)
 
 
-def _branch(kind: str, limits: Limits) -> Branch:
+def _branch(kind: str, limits: Limits, integer: pa.DataType) -> Branch:
+    if kind == "integer":
+        return Branch(SCALAR, integer)
     if kind in _SCALARS:
         return Branch(SCALAR, TIMESTAMP if kind == "string" and limits.is_time else _SCALARS[kind])
     if kind == "array":
-        return Branch(ARRAY, item=json_shape(limits.items or _ANY))
+        return Branch(ARRAY, item=json_shape(limits.items or _ANY, integer))
     if not limits.properties:
-        return Branch(MAP, pa.string(), item=json_shape(limits.others or _ANY))
-    fields = {name: json_shape(each) for name, each in limits.properties.items()}
+        return Branch(MAP, pa.string(), item=json_shape(limits.others or _ANY, integer))
+    fields = {name: json_shape(each, integer) for name, each in limits.properties.items()}
     return Branch(RECORD, pa.string(), fields=fields, item=_ANY_SHAPE)
 
 
@@ -231,7 +236,7 @@ def _chooser(kinds: list[str]) -> Callable[[Any], tuple[int, Any]]:
         given = type(value)
         if given not in indexes or (is_whole and given is float and not value.is_integer()):
             raise ValueError(f"{as_text(value)} is not of type {' or '.join(kinds) or 'null'}")
-        return indexes[given], int(value) if is_whole and given is float else value
+        return indexes[given], json_integer(value) if is_whole and given is float else value
 
     return choose
 

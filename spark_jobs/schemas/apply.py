@@ -6,16 +6,19 @@ import contextlib
 import functools
 import itertools
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, cast
+from dataclasses import dataclass, field
+from typing import Any, ClassVar, cast
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from odradek.schemas._identity import HEADER_NAMES, invalid_header
+from odradek.schemas._lookups import for_one_batch
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema, UnknownSchemaError
+from odradek.spark_jobs._warmup import allowance
 from odradek.spark_jobs.decode.walk import Int64s
+from odradek.spark_jobs.schemas._carried import check_carried
 from odradek.spark_jobs.schemas._columnar.arrays import valid_of
 from odradek.spark_jobs.schemas._columnar.program import Program
 from odradek.spark_jobs.schemas._originals import letter_columns
@@ -47,17 +50,99 @@ class DecodingError(Exception):
 
 
 @functools.lru_cache(maxsize=32)
-def make_decoder(place: str, reader: Schema, message: str | None) -> Decoder:
+def make_decoder(place: str, reader: Schema, message: str | None, has_decimal_integers: bool = False) -> Decoder:
     """The decoder of a reader schema for records of that registry, made once in a process as it remembers what it
     has made of writers' schemas. Raises UnsupportedSchemaError."""
     reader.check_kind(message)
-    if reader.kind == PROTOBUF:
-        return ProtobufDecoder(reader, message)
-    return AvroDecoder(reader) if reader.kind == AVRO else JsonDecoder(reader)
+    decoder: Decoder
+    try:
+        if reader.kind == PROTOBUF:
+            decoder = ProtobufDecoder(reader, message)
+        else:
+            decoder = AvroDecoder(reader) if reader.kind == AVRO else JsonDecoder(reader, has_decimal_integers)
+    except RecursionError:
+        raise UnsupportedSchemaError(f"schema {reader.id} is nested too deeply") from None
+    except (ValueError, TypeError, OverflowError) as error:  # such as a name that is not Unicode
+        raise UnsupportedSchemaError(f"schema {reader.id} has no type in Spark: {error}") from None
+    check_carried(f"schema {reader.id}", decoder.arrow_type)
+    return decoder
+
+
+def _is_decimal(json_integers: str) -> bool:
+    if json_integers not in ("bigint", "decimal"):
+        raise ValueError(f"json_integers is {json_integers!r}; expected bigint or decimal")
+    return json_integers == "decimal"
+
+
+class _ColumnWork:
+    """Converts a column of each batch, and handles the rows that fail as the mode says."""
+
+    into: str
+    mode: str
+    dead_letters: WriteOptions | None
+    _name: ClassVar[str]
+    """In Spark's plans."""
+
+    def _by_batch(self, batches: Iterator[pa.RecordBatch]) -> Iterator[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]:
+        """Each with its results, and its errors by row."""
+        raise NotImplementedError
+
+    def _failure(self, text: str) -> Exception:
+        raise NotImplementedError
+
+    def _letters(self, batch: pa.RecordBatch, errors: dict[int, str]) -> pa.RecordBatch:
+        raise NotImplementedError
+
+    def __call__(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        with task():
+            yield from self._converted(batches)
+
+    def _converted(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        waiting: list[pa.RecordBatch] = []
+        size = 0
+        try:
+            for batch, converted, errors in self._by_batch(iter(batches)):
+                if errors and self.mode == FAIL:
+                    row, text = min(errors.items())
+                    raise self._failure(f"{_place(batch, row)}{text}")
+                if errors and self.mode == DEAD_LETTER:
+                    letters = self._letters(batch, errors)
+                    waiting.append(letters)
+                    size += letters.nbytes
+                    if size >= WAITING_BYTES:
+                        self._bury(waiting)
+                        size = 0
+                yield self._result(batch, converted, errors)
+        finally:
+            self._bury(waiting)
+
+    def _of_columns(self, names: list[str]) -> Callable[[Iterator[Any]], Iterator[pa.Array]]:
+        """Itself as a function for ``arrow_udf``, from these columns to a struct of the value and the error."""
+
+        # Spark reads the annotations, and passes tuples if there are several columns.
+        def function(columns: Iterator[pa.Array]) -> Iterator[pa.Array]:
+            batches = (pa.RecordBatch.from_arrays(list(each) if names[1:] else [each], names) for each in columns)
+            for result in self(batches):
+                yield result.select([self.into, ERROR]).to_struct_array()
+
+        function.__name__ = self._name
+        return function
+
+    def _result(self, batch: pa.RecordBatch, converted: pa.Array, errors: dict[int, str]) -> pa.RecordBatch:
+        names = [name for name in batch.schema.names if name != self.into]
+        columns = [batch.column(name) for name in names]
+        reasons = [(np.fromiter(errors, np.int64), pa.array(errors.values(), pa.string()))] if errors else []
+        told = _in_order(reasons, batch.num_rows, pa.string())
+        return pa.RecordBatch.from_arrays([*columns, converted, told], [*names, self.into, ERROR])
+
+    def _bury(self, waiting: list[pa.RecordBatch]) -> None:
+        if waiting and self.dead_letters is not None:
+            write_batches(self.dead_letters, iter(waiting))
+            waiting.clear()
 
 
 @dataclass
-class Decode:
+class Decode(_ColumnWork):
     """Given to ``mapInArrow``; everything that executors need travels in it."""
 
     registry: Registry
@@ -69,35 +154,19 @@ class Decode:
     dead_letters: WriteOptions | None
     part: str | None = None
     """The part of a record that the column is, "key" or "value", if a header may name its schema."""
+    has_decimal_integers: bool = field(default=False, kw_only=True)
 
-    def __call__(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        with task():
-            yield from self._decoded(batches)
+    _name = "from_schema_registry"
 
-    def _decoded(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        waiting: list[pa.RecordBatch] = []
-        size = 0
-        try:
-            for batch, decoded, errors in self._by_batch(iter(batches)):
-                if self.part == "key":
-                    errors = {row: f"cannot decode the key: {text}" for row, text in errors.items()}
-                if errors and self.mode == FAIL:
-                    row, text = min(errors.items())
-                    raise DecodingError(f"{_place(batch, row)}{text}")
-                if errors and self.mode == DEAD_LETTER:
-                    letters = _letters(batch, self.column, errors)
-                    waiting.append(letters)
-                    size += letters.nbytes
-                    if size >= WAITING_BYTES:
-                        self._bury(waiting)
-                        size = 0
-                yield self._result(batch, decoded, errors)
-        finally:
-            self._bury(waiting)
+    def _failure(self, text: str) -> Exception:
+        return DecodingError(text)
+
+    def _letters(self, batch: pa.RecordBatch, errors: dict[int, str]) -> pa.RecordBatch:
+        return _letters(batch, self.column, errors)
 
     def _by_batch(self, batches: Iterator[pa.RecordBatch]) -> Iterator[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]:
         """Each with its values and errors. A few are decoded at once, since each schema has a cost for every run."""
-        decoder = self._decoder()
+        decoder, prefix = self._decoder(), "cannot decode the key: " if self.part == "key" else ""
         while some := _next_few(batches):
             framed = [_with_headers(each, self.column, self.part) for each in some]
             columns = [each.cast(pa.large_binary()) for each, _ in framed]
@@ -105,7 +174,8 @@ class Decode:
             start = 0
             for batch, (_, refused) in zip(some, framed, strict=True):
                 own = {row - start: text for row, text in errors.items() if start <= row < start + batch.num_rows}
-                yield batch, decoded.slice(start, batch.num_rows), own | refused
+                reasons = {row: prefix + text for row, text in (own | refused).items()}
+                yield batch, decoded.slice(start, batch.num_rows), reasons
                 start += batch.num_rows
 
     def _inputs(self, types: Mapping[str, str]) -> list[str]:
@@ -116,30 +186,20 @@ class Decode:
             wanted |= {"headers", *filter(None, letter_columns(raw, self.column))}
         return [name for name in types if name in wanted]
 
-    def _of_columns(self, names: list[str]) -> Callable[[Iterator[Any]], Iterator[pa.Array]]:
-        """Itself as a function for ``arrow_udf``, from these columns to a struct of the value and the error."""
-
-        # Spark reads the annotations, and passes tuples if there are several columns.
-        def from_schema_registry(columns: Iterator[pa.Array]) -> Iterator[pa.Array]:
-            batches = (pa.RecordBatch.from_arrays(list(each) if names[1:] else [each], names) for each in columns)
-            for result in self(batches):
-                yield result.select([self.into, ERROR]).to_struct_array()
-
-        return from_schema_registry
-
     def _decoder(self) -> Decoder:
-        return make_decoder(self.registry.place, self.reader, self.message)
+        return make_decoder(self.registry.place, self.reader, self.message, self.has_decimal_integers)
 
     def decode(self, decoder: Decoder, column: pa.Array) -> tuple[pa.Array, dict[int, str]]:
         """The decoded column, null where there is an error, and the errors by row."""
         frames = _frames(column)
-        errors = dict(frames.errors)
+        errors, registry = dict(frames.errors), for_one_batch(self.registry)
         parts: list[tuple[Int64s, pa.Array]] = []
         values: dict[int, Any] = {}
+        is_columnar = hasattr(decoder, "_program") and not allowance.take_records(len(column))
         for number, rows in frames.groups.items():
             try:
-                writer = self._writer(number)
-                program = _program(cast("Any", decoder), writer) if hasattr(decoder, "_program") else None
+                writer = self._writer(registry, number)
+                program = _program(cast("Any", decoder), writer) if is_columnar else None
             except MissingPackageError:
                 raise
             except (UnknownSchemaError, UnsupportedSchemaError) as error:
@@ -160,25 +220,13 @@ class Decode:
             parts.append((np.fromiter(values, np.int64), _to_arrow(decoder, values, errors)))
         return _in_order(parts, len(column), decoder.arrow_type), errors
 
-    def _writer(self, number: int) -> Schema:
-        writer = self.registry.by_id(number)
+    def _writer(self, registry: Registry, number: int) -> Schema:
+        writer = registry.by_id(number)
         if writer.kind != self.reader.kind:
             raise UnsupportedSchemaError(
                 f"schema {number} is {writer.kind}, but the reader schema is {self.reader.kind}"
             )
         return writer
-
-    def _result(self, batch: pa.RecordBatch, decoded: pa.Array, errors: dict[int, str]) -> pa.RecordBatch:
-        names = [name for name in batch.schema.names if name != self.into]
-        columns = [batch.column(name) for name in names]
-        reasons = [(np.fromiter(errors, np.int64), pa.array(errors.values(), pa.string()))] if errors else []
-        told = _in_order(reasons, batch.num_rows, pa.string())
-        return pa.RecordBatch.from_arrays([*columns, decoded, told], [*names, self.into, ERROR])
-
-    def _bury(self, waiting: list[pa.RecordBatch]) -> None:
-        if waiting and self.dead_letters is not None:
-            write_batches(self.dead_letters, iter(waiting))
-            waiting.clear()
 
 
 def _next_few(batches: Iterator[pa.RecordBatch]) -> list[pa.RecordBatch]:

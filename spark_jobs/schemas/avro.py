@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 import pyarrow as pa
 
+from odradek.schemas._avro_checks import check_payload
 from odradek.schemas._avro_faults import payload_fault
 from odradek.schemas._avro_values import with_length
 from odradek.schemas.avro import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_WITHOUT_BYTES
@@ -22,6 +23,7 @@ from odradek.schemas.avro_codec import AvroCodec
 from odradek.schemas.avro_hazards import endless
 from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas._avro_shapes import avro_shape, expanded_types, without_recursion
+from odradek.spark_jobs.schemas._carried import MAX_TYPES
 from odradek.spark_jobs.schemas._columnar.avro_plan import avro_program
 from odradek.spark_jobs.schemas._columnar.program import Program
 from odradek.spark_jobs.schemas._shapes import FieldError, Shape
@@ -29,7 +31,7 @@ from odradek.spark_jobs.schemas.avro_resolution import Plan, resolve
 from odradek.spark_jobs.schemas.avro_types import AvroType, avro_type, column_type
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 
-MAX_READER_TYPES = 200_000
+MAX_READER_TYPES = MAX_TYPES
 """Types in a reader schema once its named types are expanded, as a Spark schema needs them."""
 
 
@@ -59,6 +61,7 @@ class AvroDecoder:
         if depth_check is not None:
             depth_check.decode(payload)
         payload = with_length(root, payload)
+        check_payload(writer.id, root, payload)
         try:
             return read_payload(writer.id, schema, payload, convert)
         except RecordError as error:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from odradek.schemas._exact import to_decimal, to_double, to_float
 from odradek.schemas.decimals import unscaled_decimal
 from odradek.spark_jobs.schemas._json_shapes import as_text
 from odradek.spark_jobs.schemas._shapes import AS_TEXT
@@ -34,14 +35,15 @@ def scalar_converter(writer: AvroType, reader: AvroType) -> Convert | None:
     if reader.kind == "enum":
         return _symbols(writer, reader)
     if reader.kind in ("float", "double"):
-        return float if writer.kind in ("int", "long") else None
+        return None if writer.kind not in ("int", "long") else to_float if reader.kind == "float" else to_double
     if reader.logical is None:
         return None
     written = writer if writer.logical else reader
     if written.logical == reader.logical == "decimal":
         scale = written.attributes.get("scale", 0)
         if reader.is_decimal:
-            return lambda value: unscaled_decimal(value, scale)
+            fit = to_decimal(reader.attributes["precision"], reader.attributes.get("scale", 0))
+            return lambda value: fit(unscaled_decimal(value, scale))
         if scale != reader.attributes.get("scale", 0):
             raise ResolutionError(f"a decimal with scale {scale} cannot be read as bytes with another scale")
         return None

@@ -14,11 +14,20 @@ from typing import Any
 import pyarrow as pa
 
 from odradek.network._input_limits import load_json
+from odradek.schemas._exact import json_double, json_integer
 from odradek.schemas.json_schema import parse_json_schema, validator
 from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas._columnar.program import Program
 from odradek.spark_jobs.schemas._json_readers import ArrayReader, MapReader, RecordReader
-from odradek.spark_jobs.schemas._json_shapes import MAX_DEPTH, Limits, as_text, json_shape, limits_of, referred
+from odradek.spark_jobs.schemas._json_shapes import (
+    MAX_DEPTH,
+    UNSIGNED,
+    Limits,
+    as_text,
+    json_shape,
+    limits_of,
+    referred,
+)
 from odradek.spark_jobs.schemas._shapes import ARRAY, RECORD, Shape
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 
@@ -46,27 +55,28 @@ class _RecursiveSchemaError(UnsupportedSchemaError):
 class JsonDecoder:
     """For one reader schema. Writers' schemas are compiled once each."""
 
-    def __init__(self, reader: Schema) -> None:
+    def __init__(self, reader: Schema, has_decimal_integers: bool = False) -> None:
+        self._integer = UNSIGNED if has_decimal_integers else pa.int64()
         self._root = parse_json_schema(reader)
         validator(reader)  # what is wrong with it, or not installed, is told now
         self._limits = limits_of(self._root)
         try:
-            self.arrow_type, self._convert = self._type(self._root, (), self._limits)
+            self.arrow_type, self.convert = self._type(self._root, (), self._limits)
         except _RecursiveSchemaError:
-            self.arrow_type, self._convert = _shaped(self.shape())
+            self.arrow_type, self.convert = _shaped(self.shape())
         self._validators: dict[int, Callable[[Any], Any]] = {}
 
     def read(self, writer: Schema, payload: bytes) -> Any:
         """The value as Python objects of the reader's form."""
         value = self.read_plain(writer, payload)
         try:
-            return self._convert(value)
+            return self.convert(value)
         except (ValueError, OverflowError, RecursionError) as error:
             raise RecordError(f"schema {writer.id}: {error}") from None
 
     def shape(self) -> Shape:
         """The shape of the values that `read_plain` returns for the reader schema as the writer's."""
-        return json_shape(self._limits)
+        return json_shape(self._limits, self._integer)
 
     def read_plain(self, writer: Schema, payload: bytes) -> Any:
         """The parsed and validated JSON."""
@@ -91,7 +101,7 @@ class JsonDecoder:
         from odradek.spark_jobs.schemas._columnar.json_plan import Target, json_program
 
         root, compile_part = translated(load_json(writer.text), [(n, load_json(text)) for n, text in writer.references])
-        target = Target(self.arrow_type, self._convert) if shape is None else Target(*_shaped(shape))
+        target = Target(self.arrow_type, self.convert) if shape is None else Target(*_shaped(shape))
         return json_program(root, compile_part, target)
 
     def _type(self, schema: Any, within: tuple[int, ...], limits: Limits) -> tuple[pa.DataType, Reader]:
@@ -122,7 +132,7 @@ class JsonDecoder:
             if kind not in _PRIMITIVES:
                 return pa.string(), as_text
         if kind in _PRIMITIVES:
-            return _PRIMITIVES[kind], _of_kind(kind)
+            return self._integer if kind == "integer" else _PRIMITIVES[kind], _of_kind(kind)
         if kind == "array" and "items" in schema:
             inner, read = self._type("prefixItems" in schema or schema["items"], within, limits.items or Limits())
             return pa.list_(inner), ArrayReader(read)
@@ -176,7 +186,7 @@ class JsonDecoder:
         fields = []
         for name in {**own, **limits.properties}:
             inner = limits.properties.get(name, Limits())
-            shape = json_shape(inner)
+            shape = json_shape(inner, self._integer)
             typed = self._type(own[name], within, inner) if name in own else _shaped(shape)
             fields.append((name, *typed, shape.default))
         return _record(fields)
@@ -189,6 +199,8 @@ def _shaped(shape: Shape) -> tuple[pa.DataType, Reader]:
     (branch,) = shape.branches
     if branch.kind == RECORD:
         return _record([(name, *_shaped(each), each.default) for name, each in branch.fields.items()])
+    if branch.type == UNSIGNED:
+        return UNSIGNED, _of_kind("integer")
     if branch.item is None:
         kind = next((name for name, each in _PRIMITIVES.items() if each == branch.type), "string")
         return _PRIMITIVES[kind], _of_kind(kind)
@@ -236,10 +248,6 @@ def _of_kind(kind: str) -> Reader:
             return None
         if type(value) not in wanted:
             raise ValueError(f"{as_text(value)} is not of type {kind}")
-        if kind == "integer":
-            if value != int(value):
-                raise ValueError(f"{value} is not an integer")
-            return int(value)
-        return float(value) if kind == "number" else value
+        return json_integer(value) if kind == "integer" else json_double(value) if kind == "number" else value
 
     return read

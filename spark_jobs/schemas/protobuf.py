@@ -12,7 +12,7 @@ import datetime
 import functools
 import json
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import pyarrow as pa
 
@@ -21,10 +21,12 @@ from odradek.schemas.framing import path_bytes
 from odradek.schemas.protobuf import chosen_message, messages_by_path
 from odradek.schemas.protobuf import compile_schema as _compile
 from odradek.schemas.registry import Schema
+from odradek.spark_jobs.schemas._carried import MAX_TYPES
 from odradek.spark_jobs.schemas._columnar.program import Program
 from odradek.spark_jobs.schemas._columnar.protobuf_plan import protobuf_program
+from odradek.spark_jobs.schemas._protobuf_changes import check_numbers, may_change_numbers
 from odradek.spark_jobs.schemas._shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
-from odradek.spark_jobs.schemas.decoders import RecordError, remembered
+from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 from odradek.spark_jobs.schemas.framing import FrameError, message_path
 from odradek.spark_jobs.schemas.protobuf_decimal import decimal_converter, decimal_type, is_decimal
 
@@ -38,6 +40,12 @@ _FIRST_MESSAGE = b"\2\0"
 _JSON_VALUES = {f"google.protobuf.{name}" for name in ("Struct", "Value", "ListValue")}
 
 
+class _Writer(NamedTuple):
+    paths: dict[tuple[int, ...], str]
+    own_class: Any
+    """Its message, if the reader's may read a number as another."""
+
+
 class ProtobufDecoder:
     """For one message of the reader schema: the one with that full name, or the first of the file."""
 
@@ -48,13 +56,15 @@ class ProtobufDecoder:
 
         self._name = message
         self._class = message_factory.GetMessageClass(found.pool.FindMessageTypeByName(message))
+        if _expanded_types(self._class.DESCRIPTOR) > MAX_TYPES:
+            raise UnsupportedSchemaError(f"schema {reader.id} expands to more than {MAX_TYPES} types")
         self.arrow_type = _message_type(self._class.DESCRIPTOR)
         self._as_dict = _message_converter(self._class.DESCRIPTOR)
-        self._writers: dict[int, dict[tuple[int, ...], str]] = {}
+        self._writers: dict[int, _Writer] = {}
 
     def read(self, writer: Schema, payload: bytes) -> Any:
         """The message."""
-        paths = remembered(self._writers, writer, _paths)
+        paths, own_class = remembered(self._writers, writer, self._writer)
         try:
             path, at = message_path(payload)
         except FrameError as error:
@@ -63,7 +73,10 @@ class ProtobufDecoder:
         if name != self._name:
             raise RecordError(f"schema {writer.id}: the record is a {name or f'message {path}'}, not a {self._name}")
         try:
-            return self._class.FromString(payload[at:])
+            message = self._class.FromString(payload[at:])
+            if own_class is not None:
+                check_numbers(own_class.FromString(payload[at:]), message)
+            return message
         except Exception as error:  # DecodeError, of whichever implementation is there
             raise RecordError(f"schema {writer.id}: {error}") from None
 
@@ -84,13 +97,28 @@ class ProtobufDecoder:
         return _message_shape(self._class.DESCRIPTOR)
 
     def _program(self, writer: Schema) -> Program | None:
-        paths = [path for path, name in remembered(self._writers, writer, _paths).items() if name == self._name]
+        names, own_class = remembered(self._writers, writer, self._writer)
+        if own_class is not None:
+            return None
+        paths = [path for path, name in names.items() if name == self._name]
         prefixes = [*map(path_bytes, paths), *[_FIRST_MESSAGE] * ((0,) in paths)]
         return protobuf_program(self._class.DESCRIPTOR, self.arrow_type, prefixes, _converter, _WRAPPERS)
 
+    def _writer(self, schema: Schema) -> _Writer:
+        from google.protobuf import message_factory
 
-def _paths(schema: Schema) -> dict[tuple[int, ...], str]:
-    return messages_by_path(schema, _compile(schema))
+        file = _compile(schema)
+        paths = messages_by_path(schema, file)
+        own = file.pool.FindMessageTypeByName(self._name) if self._name in paths.values() else None
+        is_lossy = own is not None and may_change_numbers(own, self._class.DESCRIPTOR)
+        return _Writer(paths, message_factory.GetMessageClass(own) if is_lossy else None)
+
+
+@functools.lru_cache(maxsize=4096)
+def _expanded_types(message: Any) -> int:
+    """Counting a message at every use."""
+    inner = [each.message_type for each in message.fields if each.message_type is not None and not _is_json(each)]
+    return len(message.fields) + sum(map(_expanded_types, inner))
 
 
 @functools.lru_cache(maxsize=4096)
@@ -211,10 +239,16 @@ def _converter(field: Any) -> Callable[[Any], Any]:
     if is_decimal(field):
         return decimal_converter(field)
     if field.message_type.full_name == _TIMESTAMP:
-        return lambda value: _EPOCH + datetime.timedelta(seconds=value.seconds, microseconds=value.nanos // 1000)
+        return _timestamp
     if field.message_type.full_name in _WRAPPERS:
         return lambda value: value.value
     return _message_converter(field.message_type)
+
+
+def _timestamp(value: Any) -> datetime.datetime:
+    if not 0 <= value.nanos < 10**9:
+        raise ValueError(f"a timestamp cannot have {value.nanos} nanoseconds")
+    return _EPOCH + datetime.timedelta(seconds=value.seconds, microseconds=value.nanos // 1000)
 
 
 def _message_converter(descriptor: Any) -> Callable[[Any], Any]:

@@ -12,6 +12,7 @@ from typing import Any
 
 import pyarrow as pa
 
+from odradek.schemas._exact import to_decimal
 from odradek.schemas.decimals import MAX_PRECISION, decimal_text, unscaled_decimal
 from odradek.schemas.protobuf_imports import DECIMAL_FILE
 from odradek.spark_jobs.schemas.decoders import RecordError
@@ -39,13 +40,13 @@ def decimal_converter(field: Any) -> Callable[[Any], Any]:
     column = decimal_type(field)
     if column == pa.string():
         return _as_text
-    context = decimal.Context(prec=column.precision, traps=[decimal.Inexact, decimal.InvalidOperation])
-    step = decimal.Decimal(f"1E-{column.scale}")
+    fit = to_decimal(column.precision, column.scale)
 
     def convert(message: Any) -> decimal.Decimal:
+        number = unscaled_decimal(message.value, message.scale)
         try:
-            return context.quantize(unscaled_decimal(message.value, message.scale), step)
-        except decimal.DecimalException:
+            return fit(number)
+        except ValueError:
             raise RecordError(f"{field.name} is {_as_text(message)}, which does not fit {column}") from None
 
     return convert

@@ -18,7 +18,7 @@ from odradek.spark_jobs.schemas.decoders import MissingPackageError
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._identities import Keyed
 from odradek.spark_jobs.tables._keys import NO_KEY
-from odradek.spark_jobs.tables._layout import Layout, layout_of
+from odradek.spark_jobs.tables._layout import Layout, layout_of, split_columns
 from odradek.spark_jobs.tables._letters import REASON_CHARACTERS, record_bytes
 from odradek.spark_jobs.tables._partitioning import refusal
 from odradek.spark_jobs.tables.decoding import DECODED, Group, Values, undecoded
@@ -42,6 +42,7 @@ class Batch:
     """The table's properties that need new values."""
     first: tuple[str, int, int] | None
     """The topic, partition and offset of an accepted record, if possible of one that is no tombstone."""
+    warnings: tuple[str, ...] = ()
 
 
 def decode_batch(
@@ -88,7 +89,8 @@ def decode_batch(
     reason = f.substring(ERROR, 1, REASON_CHARACTERS).alias(ERROR)
     rejected = _union([each.records.where(f.isnotnull(ERROR)).select(*RECORD, *own, reason) for each in groups])
     first = min(firsts)[1] if firsts else None
-    return Batch(schema, _union(rows), accepted, rejected, failed, largest, layout.changed_properties(), first)
+    changed, warnings = layout.changed_properties(), tuple(split_columns(layout.root))
+    return Batch(schema, _union(rows), accepted, rejected, failed, largest, changed, first, warnings)
 
 
 def _groups(records: Any, values: Values, upsert: bool, layout: Layout) -> list[Group]:

@@ -17,6 +17,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from odradek.schemas._exact import json_double
 from odradek.spark_jobs.schemas._columnar import arrays
 from odradek.spark_jobs.schemas._columnar.program import NoProgramError
 from odradek.spark_jobs.schemas._json_shapes import as_text
@@ -75,7 +76,8 @@ def _branch(branch: Branch, route: Any, record: pa.DataType) -> tuple[Branch, Sp
 
         def spread_fields(values: pa.Array) -> Parts:
             columns = zip(fields.values(), values.flatten(), strict=True)
-            parts = [part for (_, spread), column in columns for part in spread(column)]
+            builds = (functools.partial(lambda spread, column, _: spread(column), s, each) for (_, s), each in columns)
+            parts = [part for each in arrays.each_built(builds, None) for part in each]
             return [(path, _struct(kind, parts, arrays.valid_of(values)))] if path else parts
 
         return replace(branch, fields={name: shape for name, (shape, _) in fields.items()}), spread_fields
@@ -83,7 +85,7 @@ def _branch(branch: Branch, route: Any, record: pa.DataType) -> tuple[Branch, Sp
         holder = pa.struct([(ITEM, kind.value_type if branch.kind == ARRAY else kind.item_type)])
         item, spread = _value(branch.item, convert.store, holder)
         return replace(branch, item=item), lambda values: [(path, _items(values, kind, holder, spread))]
-    if len(route.steps) == 1 and convert in (None, float):
+    if len(route.steps) == 1 and convert in (None, float, json_double):
         return branch, lambda values: [(path, values.cast(kind, safe=convert is None))]
     if branch.kind in (ARRAY, MAP) or branch.fields:
         raise NoProgramError

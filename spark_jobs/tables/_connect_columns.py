@@ -32,6 +32,11 @@ _DOUBLE_DIGITS = 17
 _MAX_DEPTH = 20
 _EPOCH = datetime(1970, 1, 1)
 _NANOS = 10**9
+# What Debezium sends for PostgreSQL's -infinity and infinity. The days have overflowed, and differ in a snapshot.
+_INFINITE_TEXTS = {"-infinity"}, {"infinity"}
+_INFINITE_TIMES = {-9223372036832400000, -(2**63)}, {9223372036825200000, 2**63 - 1}
+_INFINITE_MILLIS = {*_INFINITE_TIMES[0], -9223372036832400}, {*_INFINITE_TIMES[1], 9223372036825200}
+_INFINITE_DAYS = {-2147472691, -625821272}, {-2147472692, -622191234, -622191233, 2146033979}
 _TIME, _CONNECT = "io.debezium.time.", "org.apache.kafka.connect.data."
 _ARROW = {
     "bigint": pa.int64(),
@@ -225,8 +230,14 @@ def _variable_decimal(value: Any) -> str:
     return _digits(_number(_of(dict, value).get("value"), _integer(value.get("scale"))))
 
 
-def _in_range(convert: Callable[[Any], Any]) -> Callable[[Any], Any]:
+def _in_range(
+    convert: Callable[[Any], Any], infinities: tuple[Any, Any], first: Any, last: Any
+) -> Callable[[Any], Any]:
+    """The two sets of `infinities` become the `first` and the `last` time that Python has."""
+
     def checked(value: Any) -> Any:
+        if type(value) in (int, str) and any(value in each for each in infinities):
+            return first if value in infinities[0] else last
         try:
             return convert(value)
         except (OverflowError, ValueError):
@@ -239,7 +250,9 @@ def _timestamp(per_second: int) -> Column:
     def convert(value: Any) -> datetime:
         return _EPOCH + timedelta(microseconds=_of(int, value) * 10**6 // per_second)
 
-    return Column("timestamp_ntz", _in_range(convert), lambda value: int(value * (_NANOS // per_second) % 1000))
+    infinities = _INFINITE_MILLIS if per_second == 10**3 else _INFINITE_TIMES
+    checked = _in_range(convert, infinities, datetime.min, datetime.max)
+    return Column("timestamp_ntz", checked, lambda value: int(value * (_NANOS // per_second) % 1000))
 
 
 def _instant(value: Any) -> datetime:
@@ -273,18 +286,31 @@ _PLAIN = {
     "string": Column("string", _text),
     "bytes": Column("binary", _bytes),
 }
-_DATE = Column("date", _in_range(lambda value: _EPOCH.date() + timedelta(days=_of(int, value))))
+_DATE = Column(
+    "date", _in_range(lambda value: _EPOCH.date() + timedelta(days=_of(int, value)), _INFINITE_DAYS, date.min, date.max)
+)
 _UNITS = {_CONNECT: 10**3, _TIME: 10**3, f"{_TIME}Micro": 10**6, f"{_TIME}Nano": _NANOS}
 _LOGICAL = {
     **{f"{prefix}Timestamp": _timestamp(per_second) for prefix, per_second in _UNITS.items()},
     **{f"{prefix}Time": _time(per_second) for prefix, per_second in _UNITS.items()},
     f"{_CONNECT}Date": _DATE,
     f"{_TIME}Date": _DATE,
-    f"{_TIME}ZonedTimestamp": Column("timestamp", _in_range(_instant), _nanos),
-    f"{_TIME}IsoDate": Column("date", _in_range(lambda value: date.fromisoformat(_text(value).removesuffix("Z")))),
+    f"{_TIME}ZonedTimestamp": Column(
+        "timestamp",
+        _in_range(_instant, _INFINITE_TEXTS, *(each.replace(tzinfo=UTC) for each in (datetime.min, datetime.max))),
+        _nanos,
+    ),
+    f"{_TIME}IsoDate": Column(
+        "date",
+        _in_range(
+            lambda value: date.fromisoformat(_text(value).removesuffix("Z")), _INFINITE_TEXTS, date.min, date.max
+        ),
+    ),
     f"{_TIME}IsoTime": Column("string", lambda value: _text(value).removesuffix("Z")),
     f"{_TIME}IsoTimestamp": Column(
-        "timestamp_ntz", _in_range(lambda value: _instant(value).replace(tzinfo=None)), _nanos
+        "timestamp_ntz",
+        _in_range(lambda value: _instant(value).replace(tzinfo=None), _INFINITE_TEXTS, datetime.min, datetime.max),
+        _nanos,
     ),
     "io.debezium.data.VariableScaleDecimal": Column(DIGITS, _variable_decimal),
 }

@@ -182,6 +182,18 @@ def layout_of(table: Table, own: Collection[str] = (), *, upsert: bool = False) 
         raise click.ClickException(str(error)) from None
 
 
+def split_columns(record: Column, path: str = "") -> Iterator[str]:
+    """A warning for each sibling column, since a query on the field's own name misses its values."""
+    for name, each in record.children.items():
+        if each.of:
+            own, sibling = path + each.of, path + name
+            yield (
+                f"column {own} is null wherever it cannot hold the field's value, which is then in {sibling}. A query "
+                f"on {own} alone misses those rows: read both, as with coalesce({sibling}, {own})"
+            )
+        yield from split_columns(each, f"{path}{name}." if record.kind == RECORD else path)
+
+
 def _digest(schema: Schema) -> str:
     """It ignores what registries format differently."""
     text = schema.text

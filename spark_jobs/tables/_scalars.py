@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import decimal
 import math
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -10,6 +9,7 @@ from typing import Any, NamedTuple
 
 import pyarrow as pa
 
+from odradek.schemas._exact import json_double, to_decimal
 from odradek.schemas.decimals import MAX_PRECISION
 from odradek.spark_jobs.schemas._shapes import TIMESTAMP
 
@@ -45,7 +45,7 @@ def conversion(given: pa.DataType, column: pa.DataType, *, is_json: bool) -> Con
     if pa.types.is_decimal(column):
         return _to_decimal(given, column)
     if stored(given) == column:
-        return Conversion(float if is_json and column == pa.float64() else None)
+        return Conversion(json_double if is_json and column == pa.float64() else None)
     if column == pa.int64() and (pa.types.is_floating(given) or pa.types.is_decimal(given)):
         return Conversion(_whole, False)
     if column == pa.float64() and pa.types.is_integer(given):
@@ -70,13 +70,12 @@ def _to_decimal(given: pa.DataType, column: pa.DataType) -> Conversion | None:
     precision, scale = (given.precision, given.scale) if pa.types.is_decimal(given) else (_LONG_DIGITS, 0)
     if scale <= column.scale and precision - scale <= column.precision - column.scale:
         return Conversion()
-    context = decimal.Context(prec=column.precision, traps=[decimal.Inexact, decimal.InvalidOperation])
-    step = decimal.Decimal(f"1E-{column.scale}")
+    fit = to_decimal(column.precision, column.scale)
 
     def convert(value: Any) -> Any:
         try:
-            return context.quantize(value, step)
-        except decimal.DecimalException:
+            return fit(value)
+        except ValueError:
             return MISFIT
 
     return Conversion(convert, False)

@@ -11,7 +11,7 @@ import pyarrow as pa
 from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas._columnar.program import NoProgramError, Program
 from odradek.spark_jobs.schemas._shapes import Shape
-from odradek.spark_jobs.schemas.apply import Decode, make_decoder
+from odradek.spark_jobs.schemas.apply import Decode
 from odradek.spark_jobs.schemas.decoders import Decoder, RecordError, UnsupportedSchemaError
 from odradek.spark_jobs.schemas.json_schema import JsonDecoder
 from odradek.spark_jobs.tables._column_stores import for_arrays
@@ -111,4 +111,4 @@ class _TableDecoder:
 
 
 def _source(work: Decode) -> _Shaped:
-    return cast("_Shaped", make_decoder(work.registry.place, work.reader, work.message))
+    return cast("_Shaped", Decode._decoder(work))

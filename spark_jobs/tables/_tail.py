@@ -21,7 +21,7 @@ from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.schemas.framing import frame_head
-from odradek.schemas.registry import PROTOBUF, RegistryError, Schema, UnknownSchemaError
+from odradek.schemas.registry import PROTOBUF, Registry, RegistryError, Schema, UnknownSchemaError
 from odradek.spark_jobs.compat import _arrow_type
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.schemas.apply import NULL, Decode, _with_headers, spark_type
@@ -95,11 +95,14 @@ def _in_order(records: Sequence[_Records]) -> list[int]:
 
 
 def _work(values: JsonValues | RegistryValues, number: int, layout: Layout | None = None) -> Decode:
+    registry: Registry
     if isinstance(values, JsonValues):
-        return Decode(values._registry, values._schema, None, "value", "value", NULL, None)
-    schema = values._schema(number, layout)
-    message = values.message if schema.kind == PROTOBUF else None
-    return Decode(values.registry, schema, message, "value", "value", NULL, None)
+        registry, schema, message = values._registry, values._schema, None
+    else:
+        registry, schema = values.registry, values._schema(number, layout)
+        message = values.message if schema.kind == PROTOBUF else None
+    is_decimal = values.has_decimal_integers
+    return Decode(registry, schema, message, "value", "value", NULL, None, has_decimal_integers=is_decimal)
 
 
 def _plan(values: Decoding, number: int, layout: Layout) -> _Plan | None:

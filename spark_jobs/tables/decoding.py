@@ -16,6 +16,7 @@ from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.schemas._identity import HEAD_SIZES, HEADER_NAMES, invalid_header, split
+from odradek.schemas._lookups import for_one_batch
 from odradek.schemas.avro import parse_avro
 from odradek.schemas.avro_tree import avro_type
 from odradek.schemas.framing import frame_head
@@ -72,7 +73,8 @@ class RawValues:
 class JsonValues:
     """Plain JSON, validated and typed by one JSON Schema. Raises UnsupportedSchemaError."""
 
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, has_decimal_integers: bool = False) -> None:
+        self.has_decimal_integers = has_decimal_integers
         self._schema = Schema(_FILE_SCHEMA_ID, JSON, text)
         self._registry = FolderRegistry({_FILE_SCHEMA_ID: self._schema}, {}, "--json-schema")
         kind = make_decoder(self._registry.place, self._schema, None).arrow_type
@@ -82,6 +84,7 @@ class JsonValues:
         """One group."""
         framed = records.withColumn(DECODED, f.concat(f.lit(frame_head(_FILE_SCHEMA_ID)), "value"))
         work = Decode(self._registry, self._schema, None, DECODED, DECODED, NULL, None)
+        work.has_decimal_integers = self.has_decimal_integers
         for group in _decoded([_Written(framed, work, "the JSON schema")], layout):
             error = f.regexp_replace(ERROR, f"^schema {_FILE_SCHEMA_ID}: ", "")
             yield group._replace(records=group.records.withColumn(ERROR, error))
@@ -93,10 +96,11 @@ class RegistryValues:
 
     registry: Registry
     message: str | None = None
+    has_decimal_integers: bool = False
 
     def groups(self, records: Any, layout: Layout | None = None) -> Iterator[Group]:
         """One group for each schema id or GUID. Raises RegistryError if the registry fails."""
-        name = _schema_name(records)
+        name, lookups = _schema_name(records), RegistryValues(for_one_batch(self.registry))
         written: list[_Written] = []
         rejected: dict[str, str] = {}
         for (each,) in sorted(records.select(name.alias(_SCHEMA_ID)).distinct().collect()):
@@ -104,7 +108,7 @@ class RegistryValues:
                 rejected[each] = _NO_SCHEMA[each]
                 continue
             try:
-                schema = self._schema(split(bytes.fromhex(each))[0], layout)
+                schema = lookups._schema(split(bytes.fromhex(each))[0], layout)
                 message = self.message if schema.kind == PROTOBUF else None
                 make_decoder(self.registry.place, schema, message)
             except MissingPackageError:
@@ -113,6 +117,7 @@ class RegistryValues:
                 rejected[each] = str(error)
             else:
                 work = Decode(self.registry, schema, message, DECODED, DECODED, NULL, None, "value")
+                work.has_decimal_integers = self.has_decimal_integers
                 own = records.where(name == each).withColumn(DECODED, f.col("value"))
                 if layout is not None and layout.has_schema_columns:
                     texts = (f.lit(text).cast("string") for text in (str(schema.id), _type_name(schema, message)))
@@ -171,8 +176,7 @@ def _decoded(schemas: list[_Written], layout: Layout | None) -> Iterator[Group]:
     """With a layout, schemas change it in the order of their first decodable records. Without one, not at all."""
     if layout is None:
         for records, work, name in schemas:
-            kind = make_decoder(work.registry.place, work.reader, work.message).arrow_type
-            yield Group(_decode(records, work, kind), name)
+            yield Group(_decode(records, work, work._decoder().arrow_type), name)
         return
     for _, group, is_placed in placed(layout, schemas, lambda each: _for_table(each, layout), _first_decodable):
         yield group if is_placed else group._replace(schema=None)

@@ -10,7 +10,7 @@ import click
 from pyspark.sql import functions as f
 
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.session import Files
+from odradek.spark_jobs._driver.session import Files, say
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.schemas.apply import ERROR
@@ -102,6 +102,8 @@ class BatchWriter:
                 ordered = rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3])
                 table._commit(head, end, state, lambda: table.add_rows(ordered, head))
             _save(table, Note(replace(end, query_start=None), False, note.letters, state))
+        for warning in batch.warnings:
+            say(f"WARNING: {warning}")
         if count % COMPACT_EVERY_BATCHES == 0:
             self.maintain(table)
         return {"records": batch.accepted, "dead_letters": batch.failed}

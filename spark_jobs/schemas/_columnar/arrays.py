@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
 import numpy as np
@@ -57,6 +57,26 @@ def numbers(kind: pa.DataType, valid: Mask, values: npt.NDArray[Any]) -> pa.Arra
 def floats(bits: Int64s, size: int) -> npt.NDArray[Any]:
     """The floats of `size` bytes that have these bits."""
     return bits.astype(f"i{size}").view(f"f{size}")
+
+
+def exact_floats(integers: pa.Array, kind: pa.DataType) -> pa.Array:
+    """Refuses the integers beyond those that the type holds without a gap."""
+    values, limit = integers.fill_null(0).to_numpy(), 2 ** (24 if kind == pa.float32() else 53)
+    refuse((values > limit) | (values < -limit))
+    return integers.cast(kind)
+
+
+def each_built(builds: Iterable[Callable[[Any], T]], given: Any) -> list[T]:
+    """For the parts of the same values. What any of them refuses is refused at once, so one more run is enough."""
+    built, refused = [], []
+    for build in builds:
+        try:
+            built.append(build(given))
+        except RefusedError as error:
+            refused.append(error.positions)
+    if refused:
+        raise RefusedError(np.concatenate(refused))
+    return built
 
 
 def within(offsets: npt.NDArray[Any], build: Callable[[], T]) -> T:

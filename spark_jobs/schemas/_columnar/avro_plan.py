@@ -102,7 +102,7 @@ class _Planner:
         others = [build for build, each in zip(builds, writer.children, strict=True) if each.kind != "null"]
         if len(others) == 1:  # it is null wherever its branch was not written
             return node, others[0]
-        return node, lambda cells: arrays.chosen([build(cells) for build in builds], cells.values(node))
+        return node, lambda cells: arrays.chosen(arrays.each_built(builds, cells), cells.values(node))
 
     def _matched(self, writer: AvroType, reader: AvroType, scope: int, kind: pa.DataType) -> tuple[int, Build]:
         node = self._node(writer, scope, is_text=reader.kind == "string")
@@ -132,7 +132,7 @@ class _Planner:
                 children.append(child)
         self._nodes.link(node, children)
         fields = [builds.get(each.name) or _default(node, each) for each in reader.fields]
-        return lambda cells: arrays.assembled(kind, cells.written(node), children=[build(cells) for build in fields])
+        return lambda cells: arrays.assembled(kind, cells.written(node), children=arrays.each_built(fields, cells))
 
 
 def _default(record: int, field: Field) -> Build:
@@ -158,11 +158,13 @@ def _scalar(node: int, writer: AvroType, convert: Convert | None, kind: pa.DataT
         size = _FLOAT_SIZES[writer.kind]
         return lambda cells: arrays.numbers(kind, cells.written(node), arrays.floats(cells.values(node), size))
     if writer.kind in ("bytes", "string", "fixed"):
-        return (lambda cells: cells.binary(node, kind)) if convert is None else _decimals(node, convert, kind)
+        if convert is None:
+            return lambda cells: cells.binary(node, kind)
+        return _decimals(node, convert, kind, not writer.logical or writer.attributes.get("scale", 0) == kind.scale)
     if convert is None:
         return lambda cells: cells.numbers(node, kind)
-    if convert is float:  # rounded to a double first, as Python does it
-        return lambda cells: arrays.numbers(kind, cells.written(node), cells.values(node).astype(np.float64))
+    if pa.types.is_floating(kind):
+        return lambda cells: arrays.exact_floats(cells.numbers(node, pa.int64()), kind)
     factor = convert(1)
     limit = (2 ** (kind.bit_width - 1) - 1) // factor
 
@@ -190,9 +192,7 @@ def _symbols(node: int, symbols: Sequence[str], convert: Convert) -> Build:
     return build
 
 
-def _decimals(node: int, convert: Convert, kind: pa.DataType) -> Build:
-    has_same_scale = convert(b"\1").as_tuple().exponent == -kind.scale
-
+def _decimals(node: int, convert: Convert, kind: pa.DataType, has_same_scale: bool) -> Build:
     def build(cells: Cells) -> pa.Array:
         spans = cells.spans(node)
         if has_same_scale and (spans[:, 1] - spans[:, 0] <= kind.byte_width).all():

@@ -18,11 +18,12 @@ from odradek.spark_jobs.schemas._columnar.cells import CHILD, REFUSED
 from odradek.spark_jobs.schemas._columnar.json_checks import IN_LOOP, KINDS, Checks, keywords
 from odradek.spark_jobs.schemas._columnar.program import RECORDS, UNKEPT, Build, Cells, Nodes, NoProgramError, Program
 from odradek.spark_jobs.schemas._json_readers import ArrayReader, MapReader, Reader, RecordReader
-from odradek.spark_jobs.schemas._json_shapes import as_text
+from odradek.spark_jobs.schemas._json_shapes import UNSIGNED, as_text
 
 _SCALARS = {
     pa.string(): (loop.STRING,),
     pa.int64(): (loop.INTEGER,),
+    UNSIGNED: (loop.INTEGER,),
     pa.float64(): (loop.INTEGER, loop.FLOAT),
     pa.bool_(): (loop.BOOLEAN,),
 }
@@ -43,8 +44,11 @@ class Target(NamedTuple):
         return () if self.read is as_text else _SCALARS[self.type]
 
 
-def json_program(root: Node, compile: Callable[[Node], Callable[[Any], Any]], target: Target) -> Program | None:
-    """`root` is the writer's translated schema, and `compile` gives the validator of a subschema."""
+def json_program(root: Node, compile: Callable[[Node], Callable[[Any], Any]], target: Target | None) -> Program | None:
+    """`root` is the writer's translated schema, and `compile` gives the validator of a subschema.
+
+    Without a target it only validates.
+    """
     return Program.planned(
         loop.read_json, lambda nodes: _Planner(nodes, Checks(compile)).value([root], target, RECORDS), has_scratch=True
     )
@@ -82,7 +86,7 @@ class _Planner:
             self._nodes.set(node, {kind: part})
 
         def build(cells: Cells) -> pa.Array:
-            built = {kind: each(cells) for kind, each in builds.items()}
+            built = dict(zip(builds, arrays.each_built(builds.values(), cells), strict=True))
             if target is None:
                 return None
             if not wanted:
@@ -138,7 +142,7 @@ class _Planner:
         def record(cells: Cells) -> pa.Array:
             if check_others is not None:
                 arrays.within(cells.offsets(node), lambda: check_others(cells))
-            children = [each(cells) for each in properties][: len(fields)]
+            children = arrays.each_built(properties, cells)[: len(fields)]
             return None if target is None else arrays.assembled(target.type, cells.written(node), children=children)
 
         return record
@@ -192,10 +196,7 @@ def _scalars(node: int, kind: int, checks: Sequence[Callable[[pa.Array], None]])
 
 def _as(values: pa.Array, kind: pa.DataType) -> pa.Array:
     """An integer that a double cannot hold is refused, since a table may have a column for its exact value."""
-    if values.type == kind:
-        return values
-    arrays.refuse(np.abs(values.fill_null(0).to_numpy()) > 2**53)
-    return values.cast(kind)
+    return arrays.exact_floats(values, kind) if (values.type, kind) == (pa.int64(), pa.float64()) else values.cast(kind)
 
 
 def _normalized(text: str) -> str | None:

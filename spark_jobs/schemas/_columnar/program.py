@@ -18,6 +18,7 @@ from odradek.spark_jobs.schemas._columnar.arrays import (
     RefusedError,
     assembled,
     collection,
+    each_built,
     numbers,
     refuse,
     within,
@@ -81,7 +82,7 @@ class Cells:
     def collection(self, node: int, kind: pa.DataType, parts: Sequence[Build], valid: Mask | None = None) -> pa.Array:
         """Arrays of items, or maps of keys and values. A map with a repeated key is refused."""
         offsets = self.offsets(node)
-        built = within(offsets, lambda: [build(self) for build in parts])
+        built = within(offsets, lambda: each_built(parts, self))
         if pa.types.is_map(kind) and len(built[0]):
             within(offsets, lambda: _refuse_repeated(built[0], np.diff(offsets)))
         return collection(kind, self.written(node) if valid is None else valid, offsets, built)

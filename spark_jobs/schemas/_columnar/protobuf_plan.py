@@ -51,7 +51,7 @@ class _Planner:
 
     def struct(self, node: int, message: Any, scope: int, kind: pa.DataType) -> Build:
         fields = self._fields(node, message, scope, [each.type for each in kind])
-        return lambda cells: arrays.assembled(kind, cells.written(node), children=[build(cells) for build in fields])
+        return lambda cells: arrays.assembled(kind, cells.written(node), children=arrays.each_built(fields, cells))
 
     def _fields(self, node: int, message: Any, scope: int, kinds: list[pa.DataType]) -> list[Build]:
         if len(kinds) != len(message.fields):  # a message that only has the name of a well-known one

@@ -130,6 +130,14 @@ def one_value(schema, value):
         ({"name": f"{TIME}IsoDate"}, "2026-01-02Z", date(2026, 1, 2)),
         ({"name": f"{TIME}IsoTimestamp"}, "2026-01-02T03:00:00Z", datetime(2026, 1, 2, 3)),
         ({"type": "map", "keys": {"type": "int8"}, "values": {"type": "bytes"}}, [[1, "AA=="]], [(1, b"\0")]),
+        ({"name": f"{TIME}MicroTimestamp"}, 9223372036825200000, datetime.max),
+        ({"name": f"{TIME}NanoTimestamp"}, 9223372036825200000, datetime.max),
+        ({"name": f"{TIME}Timestamp"}, -9223372036832400, datetime.min),
+        ({"name": f"{TIME}ZonedTimestamp"}, "infinity", datetime.max.replace(tzinfo=UTC)),
+        ({"name": f"{TIME}ZonedTimestamp"}, "-infinity", datetime.min.replace(tzinfo=UTC)),
+        ({"name": f"{TIME}Date"}, 2146033979, date.max),
+        ({"name": f"{TIME}Date"}, -2147472692, date.max),
+        ({"name": f"{TIME}Date"}, -2147472691, date.min),
         ({"type": "struct", "fields": [{"type": "int32", "field": "srid"}]}, {"srid": 1}, {"srid": 1}),
     ],
 )
@@ -140,9 +148,9 @@ def test_other_types(schema, value, expected):
 @pytest.mark.parametrize(
     ("schema", "value", "reason"),
     [
-        ({"name": f"{TIME}MicroTimestamp"}, 2**63 - 1, "not a time in the years 1 to 9999"),
-        ({"name": f"{TIME}ZonedTimestamp"}, "-infinity", "not a time in the years 1 to 9999"),
-        ({"name": f"{TIME}Date"}, 2146033979, "not a time in the years 1 to 9999"),
+        ({"name": f"{TIME}MicroTimestamp"}, 2**62, "not a time in the years 1 to 9999"),
+        ({"name": f"{TIME}ZonedTimestamp"}, "+10000-01-01T00:00:00Z", "not a time in the years 1 to 9999"),
+        ({"name": f"{TIME}Date"}, 2932897, "not a time in the years 1 to 9999"),
         ({"name": f"{TIME}Future"}, 1, "the type io.debezium.time.Future is not supported"),
         ({"name": DECIMAL, "parameters": {"scale": "1"}}, 0.25, r"does not fit decimal\(38,1\)"),
         ({}, 2**63, "more than 64 bits"),

@@ -135,7 +135,7 @@ def test_a_top_level_union_of_references_that_share_a_type() -> None:
         (CREATED, [PAID, {**CREATED, "namespace": "moved"}], {"id": 1}, members(2, 1, {"id": 1})),
         ("int", ["string", "double", "int"], 1, members(3, 2, 1)),
         ("int", ["string", "double"], 1, members(2, 1, 1.0)),
-        ("long", "double", 2**60 + 1, float(2**60)),
+        ("long", "double", 2**60, float(2**60)),
         ("string", "bytes", "é", "é".encode()),
         ("bytes", ["null", "string"], "é".encode(), "é"),
         (["int", "long"], [{"type": "int"}, {"type": "null"}, "long"], ("int", 1), 1),

@@ -1,0 +1,46 @@
+"""Looks up the schema ids of one batch of records, of which every damaged one may name another id."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Any
+from urllib.parse import urlencode
+
+from odradek.schemas._identity import Guid
+from odradek.schemas.errors import UnknownSchemaError
+from odradek.schemas.registry import HttpRegistry, Registry, _known
+
+_MISSES = 8
+
+
+def for_one_batch(registry: Registry) -> Registry:
+    """For records that have been fetched already, so that the registry has had their schemas before this call."""
+    return _BatchRegistry(**vars(registry)) if type(registry) is HttpRegistry else registry
+
+
+class _BatchRegistry(HttpRegistry):
+    """After a few unknown ids it asks for the registry's highest, and no longer for those above it."""
+
+    _misses = 0
+    _highest: int | None = None
+
+    def _id(self, number: int) -> dict[str, Any]:
+        if self._highest is not None and number > self._highest and not isinstance(number, Guid):
+            raise UnknownSchemaError(f"the registry has no schema {number}: its highest id is {self._highest}")
+        try:
+            return super()._id(number)
+        except UnknownSchemaError:
+            self._misses += 1
+            if self._misses == _MISSES:
+                self._highest = self._highest_id()
+            raise
+
+    def _highest_id(self) -> int | None:
+        """A registry tells it only together with a schema, and some never do."""
+        known = [each for each in _known(self.place) if not isinstance(each, Guid)]
+        query = urlencode({"fetchMaxId": "true", **({"subject": self.subject} if self.subject else {})})
+        with contextlib.suppress(UnknownSchemaError):
+            found = self._get(f"schemas/ids/{max(known, default=1)}?{query}").get("maxId")
+            if type(found) is int and found >= max(known, default=1):
+                return found
+        return None
