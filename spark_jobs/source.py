@@ -87,10 +87,12 @@ def register(spark: SparkSession, *, pushdown: bool = False) -> None:
 
     ``pushdown`` also turns Spark's filter pushdown on, for the reads that set the option ``odradek.single.query``.
     """
+    from odradek.spark_jobs._update_mode import explain_update_mode
     from odradek.spark_jobs.save_mode import append_by_default
     from odradek.spark_jobs.segments import SegmentsDataSource
 
     append_by_default(FORMAT)
+    explain_update_mode()
     with _zip_on_python_path(spark):
         register_source(spark, OdradekDataSource)
         register_source(spark, SegmentsDataSource)

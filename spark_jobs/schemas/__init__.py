@@ -1,6 +1,6 @@
-"""Values that were written with a schema registry, decoded to columns: Avro, Protobuf and JSON Schema.
+"""Typed columns from and to the values of a schema registry: Avro, Protobuf and JSON Schema.
 
-``from_schema_registry`` works on batches and streams alike, over Arrow.
+``from_schema_registry`` and ``to_schema_registry`` work on batches and streams alike, over Arrow.
 """
 
 from __future__ import annotations
@@ -11,7 +11,10 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from pyspark.sql import DataFrame, Observation
 
+    from odradek.spark_jobs.write_options import WriteOptions
+
 METRICS = "from_schema_registry"
+_WRITE_METRICS = "to_schema_registry"
 _MAX_METRICS_NAME = 1000
 _RESULT = "_from_schema_registry"
 
@@ -35,13 +38,15 @@ def from_schema_registry(
     timeout_ms: int = 10_000,
     cache_size: int = 1000,
     context: str | None = None,
+    json_integers: str = "bigint",
 ) -> DataFrame:
     """The frame with ``column`` decoded, in its place or ``into`` another.
 
     ``registry`` is a URL or a folder (see docs/spark/schemas.md). The reader schema, which gives the type, is a
     ``version`` of a ``subject``, or the schema with an id; each record is read by the schema that it names, and
     becomes the reader's form. ``message`` says which of a Protobuf file. Schema ids are looked up in the registry
-    context of ``subject`` (``:.eu:orders-value``), or in ``context`` (``.eu``).
+    context of ``subject`` (``:.eu:orders-value``), or in ``context`` (``.eu``). ``json_integers="decimal"`` reads
+    JSON's integers as ``decimal(20,0)``, which also holds unsigned ones of 64 bits.
 
     A record that can't be decoded fails the query (``mode="fail"``), is null (``"null"``), or goes as it was to a
     topic (``"dead-letter"``), which ``dead_letter`` names in the sink's options, with the headers error, topic,
@@ -56,7 +61,91 @@ def from_schema_registry(
 
     from odradek.schemas.registry import open_registry
     from odradek.spark_jobs.schemas._originals import ORIGINALS, with_originals
-    from odradek.spark_jobs.schemas.apply import DEAD_LETTER, MODES, Decode, make_decoder, spark_type
+    from odradek.spark_jobs.schemas.apply import DEAD_LETTER, Decode, _is_decimal, make_decoder, spark_type
+
+    options = _letter_options(mode, dead_letter)
+    if (subject is None) == (schema_id is None):
+        raise ValueError("specify the reader schema with either subject (and version) or schema_id")
+    client: dict[str, Any] = {"ca": ca, "timeout_ms": timeout_ms, "cache_size": cache_size}
+    found = open_registry(registry, user=user, password=password, subject=subject, context=context, **client)
+    reader = found.by_id(schema_id) if schema_id is not None else found.by_subject(str(subject), str(version))
+    target = into or column
+    names = _result_names(frame, column, target)
+    frame = with_originals.get(frame, frame)
+    # A key is cheap to carry along. A value is carried only for a caller who uses dead letters.
+    is_replaced = target in frame.columns and (target == "key" or (target == "value" and mode == DEAD_LETTER))
+    if is_replaced and ORIGINALS[target] not in frame.columns:
+        frame = frame.withColumn(ORIGINALS[target], f.col(target))
+    if mode == DEAD_LETTER:
+        _check_originals(frame, column)
+    part, is_decimal = column if column in ORIGINALS else None, _is_decimal(json_integers)
+    decoded = spark_type(make_decoder(found.place, reader, message, is_decimal).arrow_type)
+    work = Decode(found, reader, message, column, target, mode, options, part, has_decimal_integers=is_decimal)
+    result, value = _counted(frame, work, _nullable(decoded), metrics)
+    columns = [value if name == target else _named(name) for name in names]
+    visible = result.select(*columns)
+    if hidden := [name for name in ORIGINALS.values() if name in frame.columns and name not in names]:
+        with_originals[visible] = result.select(*columns, *map(_named, hidden))
+    return visible
+
+
+def to_schema_registry(
+    frame: DataFrame,
+    registry: str,
+    *,
+    subject: str | None = None,
+    version: str | int = "latest",
+    schema_id: int | None = None,
+    schema: str | None = None,
+    format: str | None = None,
+    register: bool = False,
+    message: str | None = None,
+    column: str = "value",
+    into: str | None = None,
+    mode: str = "fail",
+    dead_letter: Mapping[str, str] | None = None,
+    metrics: str | Observation = _WRITE_METRICS,
+    user: str | None = None,
+    password: str | None = None,
+    ca: str | None = None,
+    timeout_ms: int = 10_000,
+    cache_size: int = 1000,
+    context: str | None = None,
+) -> DataFrame:
+    """The frame with ``column`` encoded in Confluent's wire format, in its place or ``into`` another.
+
+    The schema is a ``version`` of a ``subject``, the one with an id, or the subject's version with the text ``schema``.
+    With ``register``, this call adds the text to the subject if its compatibility level allows that; without a text,
+    it derives one from the column's type. ``format`` is that of the text: ``"avro"`` (default), ``"protobuf"`` or
+    ``"json"``.
+
+    Fields match by name. Null stays null, which is a tombstone. A value that does not fit is never rounded: it fails
+    the query (``mode="fail"``), becomes null too (``"null"``), or goes as JSON to a topic (``"dead-letter"``). The
+    other arguments are those of `from_schema_registry`.
+
+    Raises RegistryError, UnsupportedSchemaError (also for a type that cannot fit), OptionError and ValueError before
+    anything is written.
+    """
+    from pyspark.sql.types import BinaryType
+
+    from odradek.schemas.registry import open_registry
+    from odradek.spark_jobs._update_mode import explain_update_mode
+    from odradek.spark_jobs.schemas._encoding.choice import Choice, column_type
+    from odradek.spark_jobs.schemas._encoding.work import Encode
+
+    options, target = _letter_options(mode, dead_letter), into or column
+    choice = Choice(subject, str(version), schema_id, schema, format, register, message)
+    names = _result_names(frame, column, target)
+    client: dict[str, Any] = {"ca": ca, "timeout_ms": timeout_ms, "cache_size": cache_size}
+    found = open_registry(registry, user=user, password=password, subject=subject, context=context, **client)
+    chosen = choice.schema(found, column_type(frame.schema[column].dataType))
+    result, value = _counted(frame, Encode(chosen, message, column, target, mode, options), BinaryType(), metrics)
+    explain_update_mode()
+    return result.select(*(value if name == target else _named(name) for name in names))
+
+
+def _letter_options(mode: str, dead_letter: Mapping[str, str] | None) -> WriteOptions | None:
+    from odradek.spark_jobs.schemas.apply import DEAD_LETTER, MODES
     from odradek.spark_jobs.write_options import WriteOptions
 
     if mode not in MODES:
@@ -65,42 +154,33 @@ def from_schema_registry(
         raise ValueError(
             "dead_letter (the sink options) and mode='dead-letter' must be used together; set both arguments or neither"
         )
-    if (subject is None) == (schema_id is None):
-        raise ValueError("specify the reader schema with either subject (and version) or schema_id")
     options = None if dead_letter is None else WriteOptions.parse(dead_letter)
     if options is not None and options.topic is None:
         raise ValueError("dead_letter needs the option 'topic'")
-    client: dict[str, Any] = {"ca": ca, "timeout_ms": timeout_ms, "cache_size": cache_size}
-    found = open_registry(registry, user=user, password=password, subject=subject, context=context, **client)
-    reader = found.by_id(schema_id) if schema_id is not None else found.by_subject(str(subject), str(version))
-    target = into or column
-    names = [name for name in frame.columns if name != target]
-    names.insert(frame.columns.index(target) if target in frame.columns else len(names), target)
-    frame = with_originals.get(frame, frame)
-    # A key is cheap to carry along. A value is carried only for a caller who uses dead letters.
-    is_replaced = target in frame.columns and (target == "key" or (target == "value" and mode == DEAD_LETTER))
-    if is_replaced and ORIGINALS[target] not in frame.columns:
-        frame = frame.withColumn(ORIGINALS[target], f.col(target))
-    kept = [field for field in frame.schema.fields if field.name != target]
-    if len({field.name for field in kept}) != len(kept) or column not in frame.columns:
-        raise ValueError(f"the DataFrame needs a column {column!r} and unique column names; it has {frame.columns}")
-    if mode == DEAD_LETTER:
-        _check_originals(frame, column)
-    decoded = spark_type(make_decoder(found.place, reader, message).arrow_type)
-    work = Decode(found, reader, message, column, target, mode, options, column if column in ORIGINALS else None)
-    result, value, error = _decoded(frame, work, _nullable(decoded))
-    result = _observed(result, metrics, target, *map(f.expr, ("count(1) AS records", f"count({error}) AS failed")))
-    if mode == DEAD_LETTER:
-        result = result.where(f"{error} IS NULL")
-    columns = [value if name == target else _named(name) for name in names]
-    visible = result.select(*columns)
-    if hidden := [name for name in ORIGINALS.values() if name in frame.columns and name not in names]:
-        with_originals[visible] = result.select(*columns, *map(_named, hidden))
-    return visible
+    return options
 
 
-def _decoded(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, str, str]:
-    """The frame with the results of a `Decode`, and the names of each row's value and error.
+def _result_names(frame: DataFrame, column: str, target: str) -> list[str]:
+    columns = frame.columns
+    names = [name for name in columns if name != target]
+    if len(set(names)) != len(names) or column not in columns:
+        raise ValueError(f"the DataFrame needs a column {column!r} and unique column names; it has {columns}")
+    names.insert(columns.index(target) if target in columns else len(names), target)
+    return names
+
+
+def _counted(frame: DataFrame, work: Any, kind: Any, metrics: str | Observation) -> tuple[DataFrame, str]:
+    """The rows that remain, with the results of the work and its metrics, and the name of each row's value."""
+    from pyspark.sql import functions as f
+
+    result, value, error = _converted(frame, work, kind)
+    counts = map(f.expr, ("count(1) AS records", f"count({error}) AS failed"))
+    result = _observed(result, metrics, work.into, *counts)
+    return result if work.dead_letters is None else result.where(f"{error} IS NULL"), value
+
+
+def _converted(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, str, str]:
+    """The frame with the results of a `Decode` or `Encode`, and the names of each row's value and error.
 
     Only the columns that it needs cross to Python, except in Spark 4.0. Observing the result keeps Spark from moving,
     repeating or dropping the function.
@@ -142,9 +222,9 @@ def _observed(frame: DataFrame, metrics: str | Observation, target: str, *counts
     """Spark allows a name for metrics only once in a query, and only its analysis reveals which are taken."""
     from pyspark.errors import AnalysisException
 
-    if metrics != METRICS:
+    if not isinstance(metrics, str) or metrics not in (METRICS, _WRITE_METRICS):
         return frame.observe(metrics, *counts)
-    name = METRICS
+    name = metrics
     while True:
         try:
             observed = frame.observe(name, *counts)
@@ -169,4 +249,4 @@ def _nullable(schema: Any) -> Any:
     return schema
 
 
-__all__ = ["METRICS", "from_schema_registry"]
+__all__ = ["METRICS", "from_schema_registry", "to_schema_registry"]

@@ -74,6 +74,7 @@ PRIVATE = {
     "timer/executor.py: sys._current_frames",
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
+    "spark_jobs/_update_mode.py: writer._jwrite",  # nor to a stream's output mode
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
     "controller/zk/kazoo_handle.py: client._call",  # kazoo has no public call for a request of one's own
     # Nor does it have hooks in its connection loop.
