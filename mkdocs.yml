@@ -134,8 +134,9 @@ nav:
       - Reading: spark/reading.md
       - Reading tiered topics: spark/tiered-storage.md
       - Writing: spark/writing.md
+      - Reading typed records: spark/schemas.md
+      - Writing typed records: spark/typed-writes.md
       - Coming from the Kafka connector: spark/connector.md
-      - Schemas: spark/schemas.md
       - Built-in jobs: spark/jobs.md
       - Delta and Iceberg tables: spark/tables.md
       - Keys and change data: spark/change-data.md
@@ -143,12 +144,12 @@ nav:
       - Mirroring: spark/mirror.md
       - Deployment: spark/cluster.md
       - Performance: spark/performance.md
-      - Options: spark/options.md
   - Reference:
       - Configuration: reference/configuration.md
       - Commands: reference/commands.md
       - Error messages: reference/errors.md
       - Metrics: reference/metrics.md
+      - Spark options: reference/spark-options.md
       - Container variables: reference/container-variables.md
       - Schema registry API: reference/registry.md
       - Kafka APIs: reference/apis.md

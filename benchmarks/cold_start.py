@@ -6,7 +6,7 @@ Three parts, of which ``--only`` chooses one:
   a copy of the zip of ``odradek spark package`` at a new path each time, so nothing that was kept by path helps;
 - stream: for our source and Spark's own connector in alternation, each time in a new session with a new JVM, from the
   start of a stream over a small topic until its first batch is there, and until a second stream's is;
-- example: the first query of docs/spark/README.md over 1,000 records, from the start of its Python to its first batch.
+- example: a streaming count, with the JVM's fast start, of 1,000 records, from Python's start to its first batch.
 
 The last two tell seconds, and CPU seconds of Python, the JVM and its workers up to then: those hold on a busy machine.
 
@@ -19,7 +19,6 @@ import argparse
 import contextlib
 import json
 import os
-import re
 import signal
 import statistics
 import subprocess
@@ -86,8 +85,14 @@ for _ in range(2):
     query.stop()
 spark.stop()
 """
-# After the code of the page, which is the first that needs Spark.
 EXAMPLE = """
+from pyspark.sql import SparkSession
+
+builder = SparkSession.builder.master("local[2]").config("spark.sql.shuffle.partitions", "2")
+spark = builder.config("spark.driver.extraJavaOptions", "-XX:TieredStopAtLevel=1").getOrCreate()
+options = {"kafka.bootstrap.servers": sys.argv[2], "subscribe": "cold", "startingOffsets": "earliest"}
+counts = spark.readStream.format("odradek").options(**options).load().groupBy("partition", "topic").count()
+query = counts.writeStream.format("console").outputMode("complete").start()
 query.processAllAvailable()
 print("FIGURES", time.time() - float(sys.argv[1]), cpu(spark), flush=True)
 query.stop()
@@ -138,15 +143,10 @@ def streams(rounds: int, directory: Path, told: Told, bootstrap: str) -> None:
 
 
 def example(rounds: int, directory: Path, told: Told, bootstrap: str) -> None:
-    """The first program of the page, as it stands there but for its address and its end."""
-    page = (ROOT / "docs" / "spark" / "README.md").read_text()
-    block = re.search(r"```python\n(.*?)```", page, re.DOTALL)
-    assert block is not None
-    program = block[1].replace("127.0.0.1:9092", bootstrap).replace('"clicks"', '"cold"')
-    program = program.replace("counts.writeStream", "query = counts.writeStream").replace(".awaitTermination()", "")
+    """A whole program."""
     for _ in range(rounds):
-        code = f"import sys{CPU}{program}{EXAMPLE}"
-        ((wall, spent),) = figures(code, str(CLOCK.wall_ms() / 1000), directory=directory)
+        code = f"import sys{CPU}{EXAMPLE}"
+        ((wall, spent),) = figures(code, str(CLOCK.wall_ms() / 1000), bootstrap, directory=directory)
         told.add("example: s", wall)
         told.add("example: CPU s", spent)
 

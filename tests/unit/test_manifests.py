@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from typing import Any
 
 import kubernetes_validate
@@ -11,13 +10,12 @@ import yaml
 
 from tests.support.paths import ROOT
 
-PAGE = ROOT / "docs" / "spark" / "cluster.md"
+FILE = ROOT / "docker" / "spark-kubernetes.yaml"
 VERSION = "1.31"
 
 
 def manifests() -> list[dict[str, Any]]:
-    (text,) = re.findall(r"```yaml\n(.*?)```", PAGE.read_text(), re.S)
-    return list(yaml.safe_load_all(text))
+    return list(yaml.safe_load_all(FILE.read_text()))
 
 
 @pytest.mark.parametrize("manifest", manifests(), ids=lambda each: f"{each['kind']} {each['metadata']['name']}")
