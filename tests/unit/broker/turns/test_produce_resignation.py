@@ -14,7 +14,9 @@ def test_writes_from_before_the_call_that_hangs_fail_too(tmp_path, monkeypatch):
 
     def hang(partition, run):
         if partition.topic_partition.partition == 2:
-            broker.context.replica_manager.partitions._resign(TopicPartition("t", number) for number in (0, 2))
+            broker.context.replica_manager.partitions.availability.resign(
+                TopicPartition("t", number) for number in (0, 2)
+            )
         return append(partition, run)
 
     def errors(acks):
