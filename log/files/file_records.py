@@ -238,7 +238,8 @@ class FileRecords(MovableFile):
         while position < end and following < stop:
             at = position - chunk_start
             if at + header > len(chunk):
-                wanted = min(_ORDER_BYTES, max(until - position, 0) + header) if 0 < size <= _SCAN_BYTES else header
+                left = until - position if until > position else 0
+                wanted = min(_ORDER_BYTES, left + header) if 0 < size <= _SCAN_BYTES or left <= _SCAN_BYTES else header
                 chunk = read_at(fd, wanted, position, header)
                 chunk, chunk_start, at = chunk.ljust(header, b"\0"), position, 0  # the smallest message is shorter
             offset, length, epoch, magic, delta = fields(chunk, at)

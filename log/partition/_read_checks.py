@@ -63,7 +63,7 @@ def checked_size(
     """
     size, end_offset = end
     first, until = records.position, records.position + records.size
-    size = min(size, segment.intact_around(first).stop)
+    size = min(size, segment.intact_around(first).stop if segment.broken else segment.records.size)
     epochs = None if segment.has_odd_epochs else epoch_at
     position, has_gap = segment.records.check_order(first, until, size, range(start, end_offset), stop, epochs)
     if has_gap:  # or the first batch's offset is too low, which only the one before it shows
