@@ -100,12 +100,11 @@ class _Batches(deque[BatchMetadata]):
 class ProducerStateEntry:
     """The state of one producer id. `batches` holds the last data batches of the current epoch, oldest first.
 
-    A log may know millions of producers, so the batches are kept packed. For the same reason `encoded` has the entry
+    A log may know millions of producers, so `packed` has them as bytes. For the same reason `encoded` has the entry
     as a snapshot does: the methods here keep that current, and whoever sets a field calls `encode`.
     """
 
     __slots__ = (
-        "_packed",
         "coordinator_epoch",
         "current_txn_first_offset",
         "encoded",
@@ -113,6 +112,7 @@ class ProducerStateEntry:
         "is_cut",
         "last_sequence",
         "last_timestamp",
+        "packed",
         "producer_epoch",
         "producer_id",
     )
@@ -137,7 +137,7 @@ class ProducerStateEntry:
         """Whether the log may have earlier batches of the epoch than `batches`, and was not asked for them."""
         self.has_version_2_marker = has_version_2_marker
         """Whether this broker, as the leader, has written a marker of transaction version 2 for the producer."""
-        self._packed = self.encoded = b""
+        self.packed = self.encoded = b""
         self.last_sequence = NO_SEQUENCE
         for batch in batches:
             self.add(*batch)
@@ -152,7 +152,7 @@ class ProducerStateEntry:
 
     @property
     def batches(self) -> deque[BatchMetadata]:
-        found = _Batches(map(BatchMetadata._make, _BATCH.iter_unpack(self._packed)), NUM_BATCHES_TO_RETAIN)
+        found = _Batches(map(BatchMetadata._make, _BATCH.iter_unpack(self.packed)), NUM_BATCHES_TO_RETAIN)
         found.store = self._store
         return found
 
@@ -161,13 +161,13 @@ class ProducerStateEntry:
         self._store(batches)
 
     def _store(self, batches: Iterable[BatchMetadata]) -> None:
-        self._packed, self.last_sequence = b"", NO_SEQUENCE
+        self.packed, self.last_sequence = b"", NO_SEQUENCE
         for batch in batches:
             self.add(*batch)
         self.encode()
 
     def _last(self) -> tuple[int, ...]:
-        return _BATCH.unpack_from(self._packed, -_BATCH.size) if self._packed else _NO_BATCH
+        return _BATCH.unpack_from(self.packed, -_BATCH.size) if self.packed else _NO_BATCH
 
     def encode(self) -> bytes:
         """Brings `encoded` up to date, and returns it."""
@@ -188,11 +188,11 @@ class ProducerStateEntry:
     @property
     def is_empty(self) -> bool:
         """Whether no data batch of the current epoch is known."""
-        return not self._packed
+        return not self.packed
 
     @property
     def first_sequence(self) -> int:
-        return self.batches[0].first_sequence if self._packed else NO_SEQUENCE
+        return self.batches[0].first_sequence if self.packed else NO_SEQUENCE
 
     @property
     def last_data_offset(self) -> int:
@@ -207,7 +207,7 @@ class ProducerStateEntry:
         if batch.producer_epoch != self.producer_epoch:
             return None
         last_sequence = batch.last_sequence
-        for known in reversed([*_BATCH.iter_unpack(self._packed)]):
+        for known in reversed([*_BATCH.iter_unpack(self.packed)]):
             if known[0] == last_sequence and decrement_sequence(last_sequence, known[2]) == batch.base_sequence:
                 return BatchMetadata(*known)
         return None
@@ -225,8 +225,8 @@ class ProducerStateEntry:
         """Note a written batch that continues the sequence; see `ProducerStateManager.continued_entry`."""
         self.last_sequence = sequence = (self.last_sequence + offset_delta + 1) & MAX_INT32
         self.last_timestamp = timestamp
-        self._packed = self._packed[_BEFORE_NEXT] + _pack_batch(sequence, last_offset, offset_delta, timestamp)
-        self.encoded = self.encoded[_BEFORE_BATCH] + self._packed[_LAST_BATCH] + self.encoded[_AFTER_BATCH]
+        self.packed = self.packed[_BEFORE_NEXT] + _pack_batch(sequence, last_offset, offset_delta, timestamp)
+        self.encoded = self.encoded[_BEFORE_BATCH] + self.packed[_LAST_BATCH] + self.encoded[_AFTER_BATCH]
 
     def add_written(self, batches: list[BatchMetadata]) -> None:
         """Note data batches that change neither the epoch nor the transaction."""
@@ -238,12 +238,12 @@ class ProducerStateEntry:
     def add(self, last_sequence: int, last_offset: int, offset_delta: int, timestamp: int) -> None:
         """Note a data batch. `encoded` stays as it is."""
         self.last_sequence = last_sequence
-        self._packed = self._packed[_BEFORE_NEXT] + _pack_batch(last_sequence, last_offset, offset_delta, timestamp)
+        self.packed = self.packed[_BEFORE_NEXT] + _pack_batch(last_sequence, last_offset, offset_delta, timestamp)
 
     def set_epoch(self, epoch: int) -> None:
         """Takes a new epoch; batches of the old one are forgotten."""
         if epoch != self.producer_epoch:
-            self._packed, self.last_sequence = b"", NO_SEQUENCE
+            self.packed, self.last_sequence = b"", NO_SEQUENCE
             self.is_cut = False
             self.producer_epoch = epoch
 
@@ -251,7 +251,7 @@ class ProducerStateEntry:
         """Takes over what a later append has changed."""
         self.set_epoch(later.producer_epoch)
         if not later.is_empty:
-            self._packed = (self._packed + later._packed)[-_BATCH.size * NUM_BATCHES_TO_RETAIN :]
+            self.packed = (self.packed + later.packed)[-_BATCH.size * NUM_BATCHES_TO_RETAIN :]
             self.last_sequence = later.last_sequence
         self.coordinator_epoch = later.coordinator_epoch
         self.current_txn_first_offset = later.current_txn_first_offset
