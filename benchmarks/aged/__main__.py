@@ -62,7 +62,8 @@ def _start(
     name: str, part: str, scale: float, zookeeper: str, histories: dict[str, str], settings: dict[str, str]
 ) -> Iterator[BrokerTarget]:
     with tempfile.TemporaryDirectory(dir=_CACHE) as temporary:
-        directory, zookeeper, settings = Path(temporary), f"{zookeeper}/{part}-{name}", _SETTINGS | settings
+        directory = Path(temporary)
+        zookeeper, settings = f"{zookeeper}/{directory.name}", _SETTINGS | settings
         target: BrokerTarget
         if name != "kafka":
             target = _Odradek(directory, zookeeper, settings | {"odradek.initial.features": "kafka4"})
