@@ -12,9 +12,16 @@ from tests.simulation.real.repair_mutants import CAUGHT_BY, MUTATIONS
 from tests.simulation.real.repairs import SCRIPTS, crash_in_a_repair, play
 
 LONG = [pytest.mark.system, pytest.mark.long]
+SLOW = {
+    "a_copy_goes_on_under_another_leader_and_after_a_restart",
+    "a_copy_knows_which_tombstones_its_source_has_removed",
+    "a_log_starts_after_first_files_that_are_gone_everywhere_with_their_seals",
+    "a_tiered_log_keeps_its_start_if_the_store_has_the_files_that_are_gone",
+    "a_tiered_log_starts_after_first_files_that_were_never_uploaded",
+}
 
 
-@pytest.mark.parametrize("name", SCRIPTS)
+@pytest.mark.parametrize("name", [pytest.param(name, marks=LONG if name in SLOW else ()) for name in SCRIPTS])
 def test_script(name, tmp_path):
     play(name, 0, tmp_path)
 
