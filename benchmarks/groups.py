@@ -28,6 +28,7 @@ from typing import Any
 
 from benchmarks.async_connection import AsyncConnection
 from benchmarks.charts import replace_section
+from odradek._compat.appends import append_as_leader
 from odradek.broker.coordinator.coordinator_log import Batch, Write
 from odradek.broker.groups.classic.requests import JoinRequest, JoinResult, SyncRequest, SyncResult
 from odradek.broker.groups.config import GroupConfig
@@ -39,7 +40,6 @@ from odradek.dev.processes import free_ports
 from odradek.dev.zookeeper import ZooKeeperServer
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager, LogManagerSettings
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition

@@ -30,10 +30,10 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.charts import replace_section
+from odradek._compat.appends import append_as_leader
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager, LogManagerSettings
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.compression import Codec

@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.charts import replace_section
+from odradek._compat.appends import append_as_leader
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.config import LogConfig
 from odradek.log.management.loader import LoadOptions, open_log
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression import Codec

@@ -10,8 +10,7 @@ from typing import Any, NamedTuple
 
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
-from odradek.log.partition._leader_appends import Run
-from odradek.log.partition.appends import Append
+from odradek.log.partition._leader_appends import Append, Run
 from odradek.log.records._append_types import DELTA
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -9,7 +9,7 @@ from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, _Waiter
-from odradek.log.partition.appends import Append
+from odradek.log.partition._leader_appends import Append
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.purgatory import DelayedOperation
