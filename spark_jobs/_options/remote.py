@@ -18,7 +18,7 @@ REMOTE = [
         "RS",
         "none",
         "The brokers' store for tiered topics, `s3://bucket/prefix` or `file:///path`. Tasks then read uploaded "
-        "records [from the store](tiered-storage.md).",
+        "records [from the store](../spark/tiered-storage.md).",
     ),
     *(ours(f"odradek.remote.store.{name}", "RS", default, text) for name, default, text in _OF_THE_STORE),
     ours(
