@@ -14,10 +14,12 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
 from tests.simulation.invariants import Invariant, InvariantBroken
+from tests.simulation.planted import MutantSurvived, Mutations
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.watchdog import watched
 
@@ -118,6 +120,27 @@ def run_seeds(options: argparse.Namespace, run: Callable[[int], Outcome]) -> int
     totals = "".join(f", {what}: {count}" for what, count in sorted(counts.items()))
     print(f"{options.count - failed} of {options.count} seeds pass{totals}")
     return 1 if failed else 0
+
+
+def find_mutants(module: str, mutations: Mutations, run: Callable[[str, int], Outcome]) -> int:
+    """The command that looks for the seed which catches each named mutant. Returns how many survive."""
+    parser = argparse.ArgumentParser(prog=f"python -m {module}")
+    parser.add_argument("names", nargs="*")
+    parser.add_argument("--seeds", type=int, default=100)
+    options, missed = parser.parse_args(), 0
+
+    def simulate(name: str, seed: int) -> None:
+        if (error := run(name, seed).error) is not None:
+            raise error
+
+    for name in options.names or mutations:
+        try:
+            seed, violation = mutations[name].find(partial(simulate, name), range(options.seeds))
+            print(f"{name}: seed {seed}: {violation}", flush=True)
+        except MutantSurvived as survived:
+            missed += 1
+            print(f"{name}: NOT FOUND: {survived}", flush=True)
+    return missed
 
 
 def fix_hashes(module: str) -> None:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections import Counter
 from collections.abc import Callable
+from pathlib import Path
 from random import Random
 
 from odradek.controller.zk.ops import Delete
@@ -169,7 +171,10 @@ class Machines:
         self.cluster.zookeeper.expire(broker.session.session_id)
         files = self.cluster.disk.copy(broker.directory)
         strip(files)
+        times = {each: each.stat().st_mtime_ns for each in Path(broker.directory).glob("*/*/*.log")}
         self.cluster.disk.put(broker.directory, files)
+        for segment, modified_ns in times.items():
+            os.utime(segment, ns=(modified_ns, modified_ns))
         self.cluster.zookeeper.apply(0, Delete(f"/brokers/registrations/{broker.id}", -1), watch=False)
         self._elections.doubt(broker)
         self._elections.forget_promises()

@@ -76,6 +76,10 @@ OTHERS = {
     "segment.ms": ("300", _NO_LIMIT),
 }
 """These are also deleted again, which gives each broker its own default."""
+UNCLEAN = "unclean.leader.election.enable"
+"""It is set and deleted only at the end, when all brokers run."""
+_LIMITS = [name for name in OTHERS if name.startswith(("max.message", "message.timestamp"))]
+"""These are deleted at the end, so that the last records are accepted."""
 
 
 def first_config(rng: Random) -> dict[str, str]:
@@ -104,9 +108,9 @@ class Operator(SteppingClient):
         self.is_prepared = True
         super().work()
         self.stopping = False
-        for topic in self._topics:  # so that the last records are accepted
-            limits = [name for name in topic.config if name.startswith(("max.message", "message.timestamp"))]
-            self.until(lambda topic=topic, limits=limits: self.alter(topic, dict.fromkeys(limits)) or None)
+        for topic in self._topics:
+            self.until(lambda topic=topic: self.alter(topic, {UNCLEAN: "true"}) or None)
+            self.until(lambda topic=topic: self.alter(topic, dict.fromkeys((UNCLEAN, *_LIMITS))) or None)
 
     def step(self) -> None:
         self.rng.choice(self._orders)(self.rng.choice(self._topics))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
@@ -54,7 +55,10 @@ class Replicas:
             directory, name = path_of_file(fd).split("/")[-2:]
             if name.endswith(".log") and directory in self.topics:
                 self._judged(self._appending, self.topics[directory], bytes(data))
-            return pwrite(fd, data, position)
+            done = pwrite(fd, data, position)
+            if name.endswith(".log"):  # brokers compare its age with their clock
+                os.utime(fd, ns=(self.cluster.runtime.now_ns + self.cluster.runtime.wall_offset_ns,) * 2)
+            return done
 
         def opening(path: Any, *rest: Any, **named: Any) -> int:
             self._note_salvaged(path)

@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-import argparse
-import os
-import sys
 from dataclasses import replace
-from functools import partial
 from types import SimpleNamespace
 
 from odradek.broker._tiering import deleted_topics, offset_reads, partition_jobs, record_reads, retries
@@ -35,9 +31,10 @@ from odradek.log._remote.layout import base_offset_of, writer_epoch
 from odradek.log._remote.store import StoreError
 from odradek.log.files import checkpoint
 from tests.simulation.invariants import Invariant
-from tests.simulation.planted import MutantSurvived, Mutations, Patch
+from tests.simulation.planted import Mutations, Patch
 from tests.simulation.real.run import freeze_modules
 from tests.simulation.real.runtime import runtime
+from tests.simulation.seeds import Outcome, find_mutants, fix_hashes
 from tests.simulation.tiered import store as simulated_store
 from tests.simulation.tiered.recoveries import Recovery
 from tests.simulation.tiered.run import Run, import_tiering, run
@@ -323,34 +320,12 @@ def a_rebuild_keeps_only_what_the_old_manifest_lists(patch: Patch) -> None:
     patch.setattr(rebuilding, "describe", lambda *_: None)
 
 
-def simulate(scenario: type, seed: int) -> None:
-    error = run(seed, scenario).error
-    if error is not None:
-        raise error
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.simulation.tiered.mutations")
-    parser.add_argument("names", nargs="*")
-    parser.add_argument("--seeds", type=int, default=100)
-    options = parser.parse_args()
-    missed = 0
-    for name in options.names or MUTATIONS:
-        try:
-            seed, violation = MUTATIONS[name].find(
-                partial(simulate, Recovery if name in RECOVERIES else Run), range(options.seeds)
-            )
-            print(f"{name}: seed {seed}: {violation}", flush=True)
-        except MutantSurvived as survived:
-            missed += 1
-            print(f"{name}: NOT FOUND: {survived}", flush=True)
-    return missed
+def simulate(name: str, seed: int) -> Outcome:
+    return run(seed, Recovery if name in RECOVERIES else Run)
 
 
 if __name__ == "__main__":
-    if os.environ.get("PYTHONHASHSEED") != "0":
-        os.environ["PYTHONHASHSEED"] = "0"
-        os.execv(sys.executable, [sys.executable, "-m", "tests.simulation.tiered.mutations", *sys.argv[1:]])
+    fix_hashes(__spec__.name)
     import_tiering()
     freeze_modules()
-    raise SystemExit(main())
+    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, simulate))
