@@ -63,6 +63,8 @@ class Topic:
     """The highest offset of any DeleteRecords request."""
     settings: dict[str, set[str]] = field(default_factory=dict)
     """Every value that a config was ever asked to have: a broker may apply it late."""
+    horizons: set[tuple[int, int]] = field(default_factory=set)
+    """The offset of a tombstone or marker, and the time after which a cleaner has marked it for removal."""
 
     def __str__(self) -> str:
         return str(self.tp)

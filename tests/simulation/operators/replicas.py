@@ -66,6 +66,8 @@ class Replicas:
 
         def renaming(source: Any, target: Any) -> None:
             self._note_salvaged(target)
+            if str(source).endswith(".log.cleaned"):
+                self._note_horizons(Path(source))
             rename(source, target)
 
         disk.pwrite, disk.open, disk.rename = writing, opening, renaming
@@ -153,23 +155,24 @@ class Replicas:
                 raise InvariantBroken(Invariant.CUTS_SET_ASIDE, what)
 
     def _has_missed_removal(self, broker: SimBroker, topic: Topic) -> bool:
-        """Whether another replica has removed a marker, or a key's last tombstone, that this one had not committed."""
-        reached = self.of[broker.id, topic].reached
+        """Whether another replica has removed an expired tombstone or marker that this one had not committed."""
+        runtime, reached = self.cluster.runtime, self.of[broker.id, topic].reached
+        now_ms = (runtime.now_ns + runtime.wall_offset_ns) // 1_000_000
+        expired = {offset for offset, horizon_ms in topic.horizons if offset >= reached and horizon_ms <= now_ms}
         for other in self.cluster.brokers.values():
-            log = self.log(other, topic)
-            if other is broker or log is None:
-                continue
-            files = sorted(Path(log.directory).glob("*.log"))
-            kept = [record for file in files for batch in _batches(file) for record in records_of(batch)]
-            newest = {record.key: record.offset for record in kept}
-            offsets = range(max(reached, log.log_start_offset), log.log_end_offset)
-            markers = {each.base for each in topic.committed.values() if each.is_marker and each.base in offsets}
-            tombstones = (each for each in topic.visible() if each.value is None and each.offset in offsets)
-            if markers - {each.offset for each in kept} or any(
-                newest.get(each.key, -1) < each.offset for each in tombstones
-            ):
-                return True
+            if other is not broker and (log := self.log(other, topic)) is not None:
+                batches = (batch for file in Path(log.directory).glob("*.log") for batch in _batches(file))
+                kept = {record.offset for batch in batches for record in records_of(batch)}
+                if any(each < log.log_end_offset for each in expired - kept):
+                    return True
         return False
+
+    def _note_horizons(self, cleaned: Path) -> None:
+        topic = self.topics[cleaned.parent.name.partition(".")[0]]
+        for batch in _batches(cleaned):
+            if batch.delete_horizon_ms is not None:
+                removable = (each for each in records_of(batch) if each.value is None or batch.is_control)
+                topic.horizons.update((each.offset, batch.delete_horizon_ms) for each in removable)
 
     def _note_salvaged(self, path: Any) -> None:
         if str(path).endswith(".salvaged"):
