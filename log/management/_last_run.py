@@ -29,7 +29,19 @@ class StoppedLog(NamedTuple):
     """The broker's own note: what was already in doubt stays so."""
 
     def describes(self, log: PartitionLog) -> bool:
-        return (self.end_offset, self.size, self.fingerprint) == (log.log_end_offset, log.size, _fingerprint(log))
+        return self[:3] == _as_loaded(log)
+
+    def is_larger_than(self, log: PartitionLog) -> bool:
+        return self.size > _as_loaded(log)[1]
+
+
+def note_loaded(log: PartitionLog) -> None:
+    """Before retention and the cleaner start. They may change the log before the broker has registered."""
+    log.notes.as_loaded = _as_loaded(log)
+
+
+def _as_loaded(log: PartitionLog) -> tuple[int, int, int]:
+    return log.notes.as_loaded or (log.log_end_offset, log.size, _fingerprint(log))
 
 
 def write_clean_stop(directory: str, broker_epoch: int, doubts: Mapping[PartitionLog, int]) -> None:

@@ -29,6 +29,7 @@ from odradek.log.files.meta_properties import (
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
 from odradek.log.management._creations import Creations
+from odradek.log.management._last_run import note_loaded
 from odradek.log.management._scrubber import Scrubber
 from odradek.log.management.deletion import DeletionQueue
 from odradek.log.management.dir_identity import LogDirLayoutError, check_distinct
@@ -167,6 +168,8 @@ class LogManager:
         for log_dir in list(self._live.values()):
             self._load(log_dir)
         self._require_live_dir()
+        for log in self.all_logs():
+            note_loaded(log)
         self.maintenance.schedule()
         self.env.scheduler.schedule_once("kafka-delete-logs", self._deletions.run, self.settings.initial_task_delay_ms)
         self._metrics.add_manager(self._dirs, lambda: self.offline_log_dirs)

@@ -23,6 +23,8 @@ class CatchUp:
 
 @dataclass(slots=True)
 class LogNotes:
+    as_loaded: tuple[int, int, int] | None = None
+    """Its end offset, size and fingerprint before retention and the cleaner began; until they have been compared."""
     inherited_start: int = -1
     """The log start offset that another release left. It is recorded once a second replica has the same."""
     has_local_front: bool = False

@@ -62,7 +62,8 @@ class Doubts:
             if last_broker_epoch is None and not log.config.remote_storage_enable:  # its manifest has the start
                 log.notes.inherited_start = log.log_start_offset
             if doubt and _is_replicated(snapshot, tp):
-                self._note_gaps(log, has_shrunk=was is not None and log.size < was.size)
+                self._note_gaps(log, has_shrunk=was is not None and was.is_larger_than(log))
+            log.notes.as_loaded = None
         for path in logs.live_log_dirs:
             self.store_losses(path)
         _log_doubts({tp: doubt for tp, doubt in self._pending.items() if _is_replicated(snapshot, tp)})
@@ -112,7 +113,7 @@ def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int
         return Doubt.UNSURE
     if stopped.describes(log):
         return Doubt(stopped.doubt)
-    return Doubt.LOST if log.log_end_offset < stopped.end_offset or log.size < stopped.size else Doubt.UNSURE
+    return Doubt.LOST if log.log_end_offset < stopped.end_offset or stopped.is_larger_than(log) else Doubt.UNSURE
 
 
 def _is_replicated(snapshot: MetadataSnapshot, tp: TopicPartition) -> bool:

@@ -156,8 +156,11 @@ class Machines:
                 runtime.resume(client.process)
 
     def _run_earlier_release(self, broker: SimBroker) -> None:
-        """Before an upgrade there are only Kafka's files. After a rollback the others are stale, or removed."""
-        is_rollback = self.rng.random() < 0.5
+        """Before an upgrade there are only Kafka's files. After a rollback the others are stale, or removed.
+
+        Without its record of a later start, a log could not be told from one that has lost its first segments.
+        """
+        is_rollback = self.rng.random() < 0.5 or self._replicas.starts_later(broker)
         self.cluster.note(f"an earlier release has run on {broker.host}{', after this one' if is_rollback else ''}")
         self._counts["rollbacks" if is_rollback else "upgrades"] += 1
 

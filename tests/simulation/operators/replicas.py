@@ -18,6 +18,7 @@ from tests.simulation.real.brokers import Cluster, SimBroker
 from tests.simulation.real.disk import path_of_file
 from tests.support.batches import iter_batches
 
+_RETENTION = "cleanup.policy", "retention.ms", "retention.bytes"
 _ALARMS = "DamagedRangesFoundPerSec", "DamagedRangesRepairedPerSec", "FilesRebuiltPerSec"
 
 
@@ -30,6 +31,8 @@ class Replica:
     last: Batch | None = None
     reached: int = 0
     """Its highest high watermark."""
+    start: int = 0
+    """Its log start offset, as last seen."""
     set_aside: set[Batch] = field(default_factory=set)
     alone: list[Batch] = field(default_factory=list)
     """What it has appended as a leader below `min.insync.replicas`."""
@@ -80,6 +83,15 @@ class Replicas:
         self._follow_high_watermarks()
         self._read_salvaged()
 
+    def starts_later(self, broker: SimBroker) -> bool:
+        """Than another replica, for a reason that the topic's present config does not show."""
+        for topic in self.topics.values():
+            earliest = min(self.of[each, topic].start for each in topic.replicas)
+            has_changed = any(len(topic.settings[each]) > 1 for each in _RETENTION)
+            if self.of[broker.id, topic].start > earliest and (has_changed or topic.deleted_below > earliest):
+                return True
+        return False
+
     def check_metrics(self) -> None:
         for broker in self.cluster.brokers.values():
             for name in _ALARMS:
@@ -106,7 +118,7 @@ class Replicas:
                 if broker.serving and replica.last is not None:  # it was reassigned
                     self.of[number, topic] = Replica()
                 continue
-            replica.reached = max(replica.reached, log.high_watermark)
+            replica.reached, replica.start = max(replica.reached, log.high_watermark), log.log_start_offset
             while topic.end < log.high_watermark:
                 if topic.end not in replica.written:
                     what = f"{topic} on {broker.host} commits up to {log.high_watermark} without offset {topic.end}"

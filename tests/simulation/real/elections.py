@@ -8,6 +8,7 @@ from __future__ import annotations
 from itertools import permutations
 from pathlib import Path
 
+from odradek.broker import server
 from odradek.controller._eligibility import BRIEF_WAIT_MS
 from odradek.controller.zk import paths
 from tests.simulation.invariants import Invariant, InvariantBroken
@@ -69,6 +70,20 @@ def the_election_waits_for_a_last_leader_that_is_ahead(site):
     site.check_whole(1, 2, 3)
     assert _set_aside(site) == []
     site.wait(lambda: not _markers(site))
+
+
+@script
+def retention_before_the_registration_is_no_loss(site):
+    site.cluster.config = CONFIG | {"log.retention.check.interval.ms": "600000"}
+    site.begin()
+    site.cluster.runtime.run_for(1_000)  # past the first check
+    site.delete_records(30)
+    site.stop(3, 2, 1)
+    register, size = server.register, site.log(1).size
+    site.patch(server, "register", lambda *arguments: site.cluster.runtime.sleep(1_000) or register(*arguments))
+    site.start(1)
+    assert site.log(1).size < size
+    _leads_within(site, 1, 2_000)
 
 
 @script
