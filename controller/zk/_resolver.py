@@ -24,17 +24,17 @@ class Resolver:
         self._logger = logger
         self._changed = threading.Condition()
         self._found: dict[_Server, list[Address]] = {(host.strip(), port): [] for host, port in servers}
-        self._pending: set[_Server] = set()
+        self._under_way: set[_Server] = set()
 
     def addresses(self, must_stop: Callable[[], bool]) -> list[Address]:
         """Look all names up again. A slow one keeps its last addresses, and is awaited only while no server has one."""
         with self._changed:
             lookups = ThreadExecutor("zk-resolver", len(self._found))
-            for server in self._found.keys() - self._pending:
-                self._pending.add(server)
+            for server in self._found.keys() - self._under_way:
+                self._under_way.add(server)
                 lookups.submit(partial(self._look_up, server))
             lookups.shutdown(0)
-            while not self._changed.wait_for(lambda: not self._pending, _GRACE_S):
+            while not self._changed.wait_for(lambda: not self._under_way, _GRACE_S):
                 if any(self._found.values()) or must_stop():
                     break
             return [address for found in self._found.values() for address in found]
@@ -48,5 +48,5 @@ class Resolver:
         finally:
             with self._changed:
                 self._found[server] = found
-                self._pending.discard(server)
+                self._under_way.discard(server)
                 self._changed.notify()
