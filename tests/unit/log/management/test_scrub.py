@@ -274,8 +274,8 @@ def test_the_scrub_leaves_the_page_cache_as_it_was(tmp_path, monkeypatch):
         os.fsync(fd)
         try:
             preadv(fd, [bytearray(1)], 0, os.RWF_NOWAIT)
-        except OSError:
-            pytest.skip("this file system does not tell what is cached")
+        except (AttributeError, OSError):
+            pytest.skip("this Python or file system does not tell what is cached")
         monkeypatch.setattr(os, "preadv", with_a_slow_disk)
         assert read_sparing_cache(fd, 1 << 19, 0) == data[: 1 << 19]
         assert is_cached(fd, 1 << 18)
