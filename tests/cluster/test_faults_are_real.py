@@ -303,3 +303,16 @@ def test_applying_retention_now(cluster):
     for wrong, error in ((-1, ValueError), (1.5, TypeError), (True, TypeError)):
         with pytest.raises(error, match="timestamp must be"):
             cluster.produce(name, "a", timestamp=wrong)
+
+
+def test_chaos_sees_the_first_delivery_after_a_wait_for_the_assignment(cluster):
+    cluster.create_topic(topic := fresh_name())
+    with Member(cluster, topic, GROUPS["range"] | {"fetch.wait.max.ms": 5_000}) as member:
+        cluster._ask("begin_chaos", seed="1", test="")
+        try:
+            cluster.wait_for_assignment(topic)
+            cluster.produce(topic, "a")
+            eventually(lambda: member.values)
+        finally:
+            outcome = cluster._ask("end_chaos")
+    assert outcome["chances"]["rebalances"]

@@ -194,7 +194,7 @@ class Gate:
             if (parts := self._select(request, rest, rule).parts) and parts == self._select(request, named, rule).parts
         ]
         if not self._hits(request, request.message, apart):
-            self._serve(request)
+            (self._chaos.serve if self._has_chaos(request.header.api_key) else self._serve)(request)
 
     def _select(self, request: Request, message: Any, rule: Rule) -> Selection:
         name_of = self._broker.metadata_cache.topic_name
