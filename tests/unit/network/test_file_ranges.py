@@ -218,7 +218,7 @@ def test_cold_ranges_are_read_by_another_thread(
         return really_preadv(fd, buffers, position)
 
     monkeypatch.setattr(outbox, "in_page_cache", lambda fd, position, size: position in warm)
-    monkeypatch.setattr("odradek.network.server.response_writer.os.preadv", read_through)
+    monkeypatch.setattr(os, "preadv", read_through)
     ranges = [Range(fd, 100, 5_000_000)]
     client = servers.connect(servers.start(FetchBroker(ranges)))
     client.send(fetch_frame())
@@ -240,7 +240,7 @@ def test_peer_that_leaves_while_a_range_is_warmed(
         assert go_on.wait(60)
 
     monkeypatch.setattr(outbox, "in_page_cache", lambda fd, position, size: False)
-    monkeypatch.setattr("odradek.network.server.response_writer._read_through", read_through)
+    monkeypatch.setattr("odradek.network.server.response_writer.read_through", read_through)
     server = servers.start(FetchBroker(ranges), connections_max_idle_ms=1_000)
     client = servers.connect(server)
     client.send(fetch_frame())
