@@ -36,9 +36,9 @@ def resume(zk: ZkClient, logs: LogManager) -> int | None:
     last = read_registrations(zk, [logs.broker_id]).get(logs.broker_id)
     later = [path for path, zxid in stops.items() if last is not None and zxid > last.stat.mzxid]
     void_older_states(zk, logs.broker_id, logs.all_logs(), has_gone_back=bool(later))
-    for path in later:
+    for path in stops if last is None else later:
         with suppress(OSError):
-            forget_clean_stop(path)  # or a start after a kill would notice the same restore again
+            forget_clean_stop(path)  # or a start after a kill would take its zxid for another restore
     if last is None:
         return None
     return last.broker_epoch if last.broker_epoch in stops.values() else last.stat.mzxid

@@ -11,6 +11,7 @@ from pathlib import Path
 from odradek.broker import server
 from odradek.controller._eligibility import BRIEF_WAIT_MS
 from odradek.controller.zk import paths
+from odradek.controller.zk._registrations import REGISTRATIONS
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.files import File
 from tests.simulation.real.lost_data import SCRIPTS, script
@@ -257,6 +258,21 @@ def _add_restores():
 
 
 _add_restores()
+
+
+@script
+def a_kill_after_the_restore_of_a_backup_without_registrations_is_no_restore(site):
+    site.begin(4)
+    backup = {path: data for path, data in znodes_of(site.cluster).items() if not path.startswith(REGISTRATIONS)}
+    site.stop(1, 2, 3, 4)
+    restore_znodes(site.cluster, backup)
+    site.start(3, 4, 1, 2)
+    site.settle(1, 2, 3)
+    before = site.state.leader_epoch
+    site.kill(3)
+    site.start(3)
+    site.settle(1, 2, 3)
+    assert site.state.leader_epoch < before + 10
 
 
 @script
