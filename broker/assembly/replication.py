@@ -89,7 +89,7 @@ def make_replica_manager(
     reporter = Reporter(config.broker_id, broker_epoch, channel, scheduler)
     report = reporter.report
     set_aside = metrics.meter("kafka.server", "ReplicaManager", "RecordsSetAsidePerSec").mark
-    peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap))
+    peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap), clock)
     on_committed = delayed.fetch.check_and_complete
     side = FollowerSide(partitions, traffic, config.version, on_committed, rebuilds, report, set_aside, peers.holding)
     selector_class = config.get_optional_str("replica.selector.class")

@@ -48,14 +48,17 @@ def read_at(fd: int, size: int, position: int, needed: int | None = None) -> byt
     return data
 
 
-def read_around(read: Read, size: int, position: int) -> tuple[bytes, list[range]]:
-    """The bytes, with zeros in the place of unreadable pages, and the positions of those. Raises `OSError`."""
+def read_around(read: Read, size: int, position: int, *, tries_all: bool = False) -> tuple[bytes, list[range]]:
+    """The bytes, with zeros in the place of unreadable pages, and the positions of those. Raises `OSError`.
+
+    Unless it `tries_all`, the pages after many unreadable ones count as unreadable too.
+    """
     data, end = _unless_unreadable(read, size, position) or b"", position + size
     parts, unreadable, at = [data], list[range](), position + len(data)
     while at < end:
         stop = min(end, at - at % PAGE_BYTES + PAGE_BYTES)
         page = None
-        if len(unreadable) < _FAILURES_PER_READ:
+        if tries_all or len(unreadable) < _FAILURES_PER_READ:
             page = _unless_unreadable(read, stop - at, at)
         if page is None:
             page = bytes(stop - at)

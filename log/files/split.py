@@ -58,7 +58,9 @@ def copy_range(source: FileRecords, start: int, end: int, path: str) -> None:
         position = start
         while position < end:
             file = source.open()  # Held: the descriptor closes with its last reference.
-            data, _ = read_around(partial(watched, os.pread, file.fd), min(_COPY_BYTES, end - position), position)
+            data, _ = read_around(
+                partial(watched, os.pread, file.fd), min(_COPY_BYTES, end - position), position, tries_all=True
+            )
             if not data:  # the file has lost its end
                 break
             write_fully(fd, data)

@@ -23,18 +23,24 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderTopic,
 )
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer.clock import Clock
 
 NO_ANSWER = (OSError, ApiError, ProtocolError)
 Batches = Generator[RecordBatch | LegacyBatch, None, None]
 _FIRST_FLEXIBLE = 4
 _LAST_FETCH_BY_NAME, _LAST_WITH_REPLICA_ID = 12, 14
 _WAIT_MS = 500
+_REUSE_MS = 200
 
 
 class Peers:
-    """Questions are rare, so each has a connection of its own."""
+    """Questions are rare, but may come for thousands of partitions in a row. Those share a connection."""
 
-    def __init__(self, config: KafkaConfig, cache: MetadataCache, connect: Callable[[Node], Connection]) -> None:
+    def __init__(
+        self, config: KafkaConfig, cache: MetadataCache, connect: Callable[[Node], Connection], clock: Clock
+    ) -> None:
+        self._clock = clock
+        self._idle: dict[int, tuple[Connection, int]] = {}
         self._config = config
         self._cache = cache
         self._connect = connect
@@ -121,14 +127,26 @@ class Peers:
         node = self._cache.broker_node(broker, self._config.inter_broker_listener_name)
         if node is None:
             raise ConnectionFailed(f"broker {broker} is not running")
-        connection = self._connect(node)
+        with self._lock:
+            connection, used_ms = self._idle.pop(broker, (None, 0))
+        if connection is None or self._clock.monotonic_ms() - used_ms > _REUSE_MS:
+            self._drop(connection)
+            connection = self._connect(node)
         try:
             with self._lock:
                 if self._is_closed:
                     raise ConnectionFailed("this broker is stopping")
                 self._open.add(connection)
             yield connection
+            with self._lock:
+                idle = connection, self._clock.monotonic_ms()
+                if self._idle.setdefault(broker, idle) is idle:
+                    connection = None
         finally:
+            self._drop(connection)
+
+    def _drop(self, connection: Connection | None) -> None:
+        if connection is not None:
             with self._lock:
                 self._open.discard(connection)
             connection.close()

@@ -97,8 +97,11 @@ def _has_removed(partition: Partition, log: PartitionLog, way: CatchUp, told: Ho
 
 def _is_stale(partition: Partition, log: PartitionLog, is_first: bool) -> bool:
     """Producers choose timestamps, so these count only for a replica in doubt: restored files may look new."""
+    state = partition.replica.state
+    if not state.doubt and state.guidance.is_guarded:
+        return False  # every cleaner has waited for it
     last = next((each for each in reversed(log.local.segments) if each.size), log.active_segment)
     written_ms = log.reading(lambda: last.modified_ms)
-    if is_first and partition.replica.state.doubt:
+    if is_first and state.doubt:
         written_ms = min(written_ms, log.reading(lambda: last.largest_timestamp))
     return log.env.clock.wall_ms() - written_ms >= log.config.delete_retention_ms

@@ -4,11 +4,13 @@ import errno
 import os
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files._read_errors import PAGE_BYTES, SPREAD_MS, SPREAD_PLACES
+from odradek.log.files.split import copy_range
 from odradek.log.management import _scrubber
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition.appends import append_as_leader
@@ -222,3 +224,14 @@ def test_a_pass_with_a_failed_check_does_not_count(broker, monkeypatch):
     assert (scrubber.unchecked(), scrubber.has_completed, scrubber.age_ms < 1000) == ([], True, True)
     stop_and_start(broker)
     assert broker.scrubber.has_completed
+
+
+def test_a_copy_keeps_the_readable_pages_after_many_unreadable_ones(tmp_path, monkeypatch):
+    def read(fd, size, position):
+        if position < 20 * PAGE_BYTES:
+            raise OSError(errno.EIO, "Input/output error")
+        return b"x" * size
+
+    monkeypatch.setattr(os, "pread", read)
+    copy_range(SimpleNamespace(open=lambda: SimpleNamespace(fd=-1)), 0, 30 * PAGE_BYTES, str(tmp_path / "copy"))
+    assert (tmp_path / "copy").read_bytes() == bytes(20 * PAGE_BYTES) + b"x" * 10 * PAGE_BYTES
