@@ -765,14 +765,14 @@ def test_reads_of_old_records_hang_and_delay_only_their_readers(site, request_ki
 @pytest.mark.parametrize("directories", [1, 2])
 def test_slow_writes_cost_no_follower_its_connection(site, directories):
     cluster = site(brokers=3, directories=directories)
-    topic = cluster.topic_in(0, (0, 1, 2), min_isr=3)
-    producers = [cluster.connect() for _ in range(4)]
+    topics = {cluster.connect(): cluster.topic_in(0, (0, 1, 2), min_isr=3) for _ in range(4)}
     cluster.disk.hang("write slow")
-    for connection in producers * 5:
+    for connection, topic in [*topics.items()] * 5:
         send(connection, topic, acks=-1)
-    assert sorted(outcome(connection).base_offset for connection in producers * 5) == list(range(1, 21))
+    for connection, topic in topics.items():
+        assert [outcome(connection).base_offset for _ in range(5)] == [1, 2, 3, 4, 5]
+        assert seen_partitions(cluster.victim, topic)[0] == (0, {0, 1, 2}, {0, 1, 2})
     assert "does not respond to its request" not in cluster.victim.process.log_file.read_text()
-    assert seen_partitions(cluster.victim, topic)[0] == (0, {0, 1, 2}, {0, 1, 2})
 
 
 def test_a_broker_with_a_stalled_disk_obeys_sigterm(site):
