@@ -157,7 +157,7 @@ class ReplicaManager:
                 partition.tidy_marker()
 
     def _checkpoint_soon(self) -> None:
-        """A partition is down to one replica or none. Only its high watermark will show a later loss of records."""
+        """As when a partition is down to one replica or none: only its high watermark will show a later loss."""
         for path in self.log_manager.live_log_dirs:
             self.log_manager.env.schedule_in(path, "highwatermark-checkpoint", partial(self._checkpoint, path))
 
@@ -185,10 +185,14 @@ class ReplicaManager:
 
     def _on_described(self, described: Iterable[TopicPartition]) -> None:
         """Under the state change lock, after UpdateMetadata: replicas that have joined an ISR are in doubt no more."""
+        has_recovered = False
         for tp in described:
             partition, known = self.partitions.get(tp), self.metadata_cache.partition_state(*tp)
             if partition is not None and known is not None:
                 partition.replica.take(events.IsrChanged(known.leader_epoch, self.broker_id in known.isr))
+                has_recovered |= self.doubts.is_stored_loss_over(tp)
+        if has_recovered:  # or a kill would bring the loss back
+            self._checkpoint_soon()
 
     def on_brokers_gone(self) -> None:
         """Brokers have left the metadata: those that were not in an ISR hold no high watermark back any more."""

@@ -81,6 +81,9 @@ class Doubts:
         """Under the state change lock, when the partition gets its slot or is deleted."""
         return self._pending.pop(tp, Doubt.NONE)
 
+    def is_stored_loss_over(self, tp: TopicPartition) -> bool:
+        return any(tp in lost for lost in self._stored_losses.values()) and self._doubt_now(tp) is not Doubt.LOST
+
     def store_losses(self, path: str) -> None:
         """Every log directory keeps all known losses: after a crash, a new log would look merely unsure."""
         with self._storing[path]:

@@ -88,6 +88,19 @@ def retention_before_the_registration_is_no_loss(site):
 
 
 @script
+def a_kill_does_not_bring_back_a_loss_that_is_over(site):
+    site.cluster.config = CONFIG | {"replica.high.watermark.checkpoint.interval.ms": "600000"}
+    site.begin(10, min_insync_replicas=1)
+    site.stop(1)
+    site.wipe(1)
+    site.start(1)
+    site.settle(1, 2, 3)
+    site.kill(1, 2, 3, 4)
+    site.start(1)
+    _leads_within(site, 1, BRIEF_WAIT_MS + 2_000)
+
+
+@script
 def the_wait_for_the_last_leader_ends_on_time_under_another_controller(site):
     alone = _last_leader_is_ahead(site)
     site.stop(1)
