@@ -285,7 +285,8 @@ class Processor:
         for connection in [each for each in self._table if each.info.patience_ms is not None]:
             request = connection.request
             if request is None:
-                is_stuck = followers and (connection.is_lent or connection.warming is not None)
+                is_cold = connection.warming is not None and connection.unsent[0].response_ready_ns < overdue_ns
+                is_stuck = followers and (connection.is_lent or is_cold)
             else:
                 wait_ms = (connection.info.patience_ms or 0) if request.local_done_ns else 0
                 is_meant = followers or request.header.api_key != ApiKey.FETCH

@@ -251,6 +251,26 @@ def test_peer_that_leaves_while_a_range_is_warmed(
     eventually(lambda: released(ranges) == [1, 1], "released")
 
 
+@pytest.mark.parametrize("is_overdue", [False, True])
+def test_a_follower_whose_range_is_warmed_is_released_only_when_overdue(servers, data, monkeypatch, is_overdue):
+    reading, go_on, broker = threading.Event(), threading.Event(), FetchBroker([Range(data[0], 0, 100_000)])
+    monkeypatch.setattr(outbox, "in_page_cache", lambda fd, position, size: False)
+    monkeypatch.setattr("odradek.network.server.response_writer.read_through", lambda *_: (reading.set(), go_on.wait()))
+    server = servers.start(broker)
+    client = servers.connect(server)
+    client.send(fetch_frame())
+    assert reading.wait(60)
+    (request,) = broker.requests
+    request.connection.patience_ms = 500
+    request.response_ready_ns += (-1 if is_overdue else 1) * 600 * 10**9
+    server.release_brokers(followers=True)
+    go_on.set()
+    if is_overdue:
+        eventually(lambda: server.connection_count() == 0, "closed")
+    else:
+        assert fetched(client) == [data[1][:100_000]]
+
+
 @linux_only("RWF_NOWAIT and posix_fadvise")
 def test_probe_of_the_page_cache(tmp_path: Path) -> None:
     path = tmp_path / "file"
