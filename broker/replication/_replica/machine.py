@@ -47,8 +47,9 @@ def _isr_changed(state: ReplicaState, change: events.IsrChanged) -> ReplicaState
 
 def _with_membership(state: ReplicaState, *, is_in_isr: bool, is_leader: bool) -> ReplicaState:
     if is_in_isr and state.membership is Membership.OUT:
-        # One that was elected from outside the ISR has caught up with nobody.
-        state = state._replace(doubt=Doubt.NONE, store_wait=_needed_wait(state) if is_leader else StoreWait.NONE)
+        # One that was elected from outside the ISR has caught up with nobody. Only the store ends a leader's wait.
+        wait = _needed_wait(state) if is_leader else StoreWait.NONE
+        state = state._replace(doubt=Doubt.NONE, store_wait=state.store_wait if state.role is Role.LEADER else wait)
     return state._replace(membership=Membership.IN if is_in_isr else Membership.OUT)
 
 

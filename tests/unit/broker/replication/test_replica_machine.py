@@ -140,3 +140,9 @@ def test_only_following_a_leader_ends_the_wait_of_a_log_that_was_lost(leads, win
     ):
         replica.take(event)
     assert (replica.state.store_wait, replica.takes_writes) == (wait, wait is StoreWait.NONE)
+
+
+def test_a_leader_that_is_elected_again_without_having_stepped_down_goes_on_serving():
+    """It was told to follow a broker that it did not know to be alive. No store would end a wait that began now."""
+    leading = (e.Told(1, GUARDED, True, True), e.Leads(1, 9), e.DamageFound())
+    assert may_serve(after(*leading, e.Told(2, GUARDED, False), e.Told(3, GUARDED, True, True), e.Leads(3, 9)))
