@@ -252,6 +252,7 @@ class Partition:
         if self.log is None:
             self.log = self.environment.create_log(self.topic_partition, topic_id, is_new=is_new, is_future=False)
             self.replica.acknowledged.load(self.log)
+            self.note_disk()
         if topic_id != ZERO_UUID:
             self.assign_topic_id(topic_id)
         elif self.log.topic_id is not None:

@@ -122,7 +122,7 @@ class Reporter:
 
     def report_stall(self) -> None:
         """Does not block. Stalls are sent with the repetitions, so a second lies between two reports of one."""
-        if not self._will_repeat:
+        if not (self._will_repeat or self._in_flight):
             self._repeat()
 
     def _maybe_send(self) -> None:

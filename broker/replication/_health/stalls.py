@@ -9,7 +9,7 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
-from odradek.log._directory import Directory
+from odradek.log._directory import CHECK_MS, Directory
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.plurals import counted
 from odradek.timer.scheduler import Scheduler
@@ -53,7 +53,7 @@ class StalledReplicas:
         self._scheduler = scheduler
         self._reporter = reporter
         self._seen: list[tuple[bool, bool, int]] = []
-        self._is_reported = False
+        self._stalled_ms, self._is_logged = 0, False
         reporter.stalled = self._leaving
 
     def on_check(self) -> None:
@@ -64,12 +64,12 @@ class StalledReplicas:
             self._scheduler.schedule_once("check-waiting-requests", self._check_waiting)
             for partition in self._partitions.online():
                 partition.note_disk()
-        is_stalled = any(each.state.is_stalled for each in directories)
-        if is_stalled and not self._is_reported and (leaving := self._leaving()):
-            logger.warning("asking to leave the ISR of %s in a stalled directory", counted(len(leaving), "partition"))
-            self._is_reported = True
+        if not any(each.state.is_stalled for each in directories):
+            self._stalled_ms, self._is_logged = 0, False
+            return
+        if self._stalled_ms % 1_000 == 0:
             self._reporter.report_stall()
-        self._is_reported &= is_stalled
+        self._stalled_ms += CHECK_MS
 
     def _check_waiting(self) -> None:
         """A stuck thread may have owed checks to other partitions, and a directory that is back has news."""
@@ -86,8 +86,9 @@ class StalledReplicas:
         leaving = sorted(filter(self._can_leave, {tp for each in stalled for tp in hosted_in(self._partitions, each)}))
         if leaving:
             availability.resign(leaving)
-        else:
-            self._is_reported = False  # the reporter stops repeating
+        if leaving and not self._is_logged:
+            logger.warning("asking to leave the ISR of %s in a stalled directory", counted(len(leaving), "partition"))
+            self._is_logged = True
         return leaving
 
     def _can_leave(self, tp: TopicPartition) -> bool:

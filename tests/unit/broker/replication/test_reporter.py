@@ -4,11 +4,14 @@ import threading
 from types import SimpleNamespace
 
 from odradek.broker.replication._health.reports import Reporter
+from odradek.broker.replication._health.stalls import StalledReplicas
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.machine import Replica
-from odradek.broker.replication._replica.state import GUARDED
+from odradek.broker.replication._replica.state import GUARDED, may_fetch
+from odradek.log._directory import State
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Reports, carried
+from tests.unit.broker.harness import LeadingBroker
 
 TP = TopicPartition("t", 0)
 
@@ -66,3 +69,48 @@ def test_nothing_is_sent_to_a_controller_that_takes_no_reports():
     site.reporter.is_heard = False
     site.reporter.report(Follower())
     assert site.sent == []
+
+
+def watched_broker(tmp_path, site, can_leave):
+    """A follower with a stalled directory, and the listener of its watch."""
+    broker = LeadingBroker(tmp_path)
+    broker.obey(2, [2, 1], 1)
+    manager = broker.manager
+    manager.disks.directories = [directory := manager.disks[broker.directory]]
+    directory.state = State(is_stalled=True)
+    stalls = StalledReplicas(manager.partitions, broker.cache, broker.delayed, broker.scheduler, site.reporter)
+    stalls._can_leave = can_leave
+    return directory, stalls
+
+
+def test_a_stall_that_begins_during_the_last_repetition_is_reported(tmp_path):
+    site = Site()
+    directory, stalls = watched_broker(tmp_path, site, lambda tp: True)
+    directory.state, leaving = State(), site.reporter.stalled
+
+    def stall_after_the_look():
+        found, site.reporter.stalled, directory.state = leaving(), leaving, State(is_stalled=True)
+        stalls.on_check()
+        return found
+
+    site.reporter.report(Follower())
+    site.reporter.stalled = stall_after_the_look
+    site.pass_seconds(1)
+    for _ in range(10):
+        stalls.on_check()
+    assert [len(sent.stalled) for sent in site.sent] == [0, 1]
+
+
+def test_replicas_that_cannot_leave_are_looked_at_once_a_second(tmp_path):
+    looks = []
+    _, stalls = watched_broker(tmp_path, Site(), looks.append)
+    for _ in range(30):
+        stalls.on_check()
+    assert len(looks) == 3
+
+
+def test_a_replica_that_is_created_during_a_stall_does_not_fetch_to_join_the_isr(tmp_path):
+    broker = LeadingBroker(tmp_path)
+    broker.manager.disks[broker.directory].state = State(is_stalled=True)
+    broker.obey(2, [2], 1)
+    assert not may_fetch(broker.partition.replica.state)
