@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from odradek.broker.replication._health import doubts
 from odradek.broker.replication._repair import gaps
 from odradek.broker.replication._replica.acknowledged import Acknowledged
 from odradek.broker.replication.follower._truncation import Truncation
@@ -20,6 +21,7 @@ mutation = MUTATIONS.add
 
 @mutation(Invariant.NO_FALSE_ALARM)
 def every_gap_is_damage(patch: Patch) -> None:
+    patch.setattr(doubts, "compacted_below", lambda log, cleaned, reads: 0)
     patch.setattr(gaps, "_lost", lambda logs, log, copies, held: list(held))
 
 
