@@ -33,6 +33,8 @@ Start = Callable[[dict[str, str], dict[str, str]], AbstractContextManager[Broker
 Rows = Iterator[tuple[str, Figures]]
 
 _TOPIC_RESOURCE = 2
+_UNCLEANED = {"log.cleaner.enable": "false"}
+"""A history that is to be loaded must not be compacted first."""
 _POLLERS, _POLLS = 8, 100
 
 
@@ -88,7 +90,7 @@ def _load(target: BrokerTarget, topic: str, partition: int) -> None:
 def offsets(start: Start, scale: float) -> Rows:
     rows = (("loading 100 MB of offset commits", 0, "commits"), ("the same in lz4 batches", 2, "commits-lz4"))
     histories = {f"{OFFSETS_TOPIC}-{first + run}": name for _, first, name in rows for run in (0, 1)}
-    with start(histories, {"offsets.topic.num.partitions": str(PARTITIONS)}) as target:
+    with start(histories, _UNCLEANED | {"offsets.topic.num.partitions": str(PARTITIONS)}) as target:
         _create(target, {"orders": 10})
         for row, first, _ in rows:
             found = beside(target, partial(_load, target, OFFSETS_TOPIC, first))
@@ -97,10 +99,11 @@ def offsets(start: Start, scale: float) -> Rows:
 
 def transactions(start: Start, scale: float) -> Rows:
     """Kafka lets nobody add partitions to this topic, so each load is the first of a broker, and not warm."""
+    settings = _UNCLEANED | {"transaction.state.log.num.partitions": "1"}
     for row, name in (("loading 100 MB of transactions", "transactions"), ("loading 500,000 live ids", "ids")):
         found: Figures = {}
         for measure in (beside, alone):
-            with start({f"{TRANSACTION_TOPIC}-0": name}, {"transaction.state.log.num.partitions": "1"}) as target:
+            with start({f"{TRANSACTION_TOPIC}-0": name}, settings) as target:
                 found |= measure(target, partial(_load, target, TRANSACTION_TOPIC, 0))
         yield row, found
 
