@@ -32,16 +32,21 @@ def used(target: Target) -> float:
     return total
 
 
-def alone(target: Target, work: Callable[[], object]) -> Figures:
-    """Begins once the broker has finished what came before, such as compiling."""
-    before = used(target)
+def _used_at_rest(target: Target) -> float:
+    now = used(target)
     for _ in range(_MOST_RESTS):
         time.sleep(_REST_S)
-        earlier, before = before, used(target)
-        if before - earlier < 0.1 * _REST_S:
+        earlier, now = now, used(target)
+        if now - earlier < 0.1 * _REST_S:
             break
+    return now
+
+
+def alone(target: Target, work: Callable[[], object]) -> Figures:
+    """From rest to rest, so that it includes what the broker finishes in the background."""
+    before = _used_at_rest(target)
     work()
-    return {"cpu": used(target) - before}
+    return {"cpu": _used_at_rest(target) - before}
 
 
 def is_writable(target: Target, topic: str, partition: int = 0) -> bool:
