@@ -46,7 +46,6 @@ class Partition:
     """Public attributes are for reading by others under `lock`, or as a hint without it."""
 
     __slots__ = (
-        "_key",
         "adding_replicas",
         "assignment",
         "controller_epoch",

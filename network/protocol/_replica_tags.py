@@ -57,6 +57,10 @@ class Guidance(Message, flexible=0):
     unclean_epoch: int = int32(default=-1)
     """The leader epoch of an election that gave up committed records of earlier epochs."""
 
+    def __hash__(self) -> int:  # type: ignore[override]
+        """It is part of a replica's state, and is not changed there."""
+        return hash((self.is_guarded, self.is_chosen, self.has_eligible, self.unclean_epoch))
+
 
 class EpochStart(Struct):
     epoch: int = int32()

@@ -5,10 +5,13 @@ It takes a negative index for one from the end, any byte for a boolean, and numb
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from odradek.schemas.avro_tree import AvroType
 from odradek.schemas.errors import RecordError
 
 _SIZES = {"null": 0, "float": 4, "double": 8}
+_MAX_EMPTY = 100_000
 _CUT = "the value ends too early"
 _STRING = AvroType("string")
 
@@ -22,7 +25,7 @@ class _FaultError(Exception):
 def check_payload(number: int, root: AvroType, payload: bytes) -> None:
     """Raises RecordError. A payload that nests too deeply is left to the reader."""
     try:
-        _skip(root, payload, 0)
+        _skip(root, payload, 0, iter(range(_MAX_EMPTY + len(payload))))
     except _FaultError as fault:
         place = f"field {'.'.join(reversed(fault.path))}: " if fault.path else ""
         raise RecordError(f"schema {number}: {place}{fault}") from None
@@ -30,15 +33,18 @@ def check_payload(number: int, root: AvroType, payload: bytes) -> None:
         return
 
 
-def _skip(avro: AvroType, data: bytes, at: int) -> int:
-    kind = avro.kind
+def _skip(avro: AvroType, data: bytes, at: int, empty: Iterator[int]) -> int:
+    """`empty` has an item for each record that may still take no bytes."""
+    kind, start = avro.kind, at
     if kind == "record":
         for field in avro.fields:
             try:
-                at = _skip(field.type, data, at)
+                at = _skip(field.type, data, at, empty)
             except _FaultError as fault:
                 fault.path.append(field.name)
                 raise
+        if at == start and next(empty, None) is None:
+            raise _FaultError("the value has too many records without content")
         return at
     if kind in _SIZES or kind == "fixed":
         return _after(data, at, _SIZES[kind] if kind in _SIZES else avro.attributes["size"])
@@ -47,7 +53,7 @@ def _skip(avro: AvroType, data: bytes, at: int) -> int:
             raise _FaultError(f"{data[at]} is not a boolean")
         return at + 1
     if kind in ("array", "map"):
-        return _skip_blocks([_STRING, *avro.children] if kind == "map" else [*avro.children], data, at)
+        return _skip_blocks([_STRING, *avro.children] if kind == "map" else [*avro.children], data, at, empty)
     value, at = _long(data, at)
     if kind in ("string", "bytes"):
         if value < 0:
@@ -56,7 +62,7 @@ def _skip(avro: AvroType, data: bytes, at: int) -> int:
     if kind == "union":
         if not 0 <= value < len(avro.children):
             raise _FaultError(f"the union has no branch with index {value}")
-        return _skip(avro.children[value], data, at)
+        return _skip(avro.children[value], data, at, empty)
     if kind == "enum" and not 0 <= value < len(avro.attributes["symbols"]):
         raise _FaultError(f"enum {avro.name} has no symbol with index {value}")
     if kind == "int" and not -(2**31) <= value < 2**31:
@@ -64,7 +70,7 @@ def _skip(avro: AvroType, data: bytes, at: int) -> int:
     return at
 
 
-def _skip_blocks(parts: list[AvroType], data: bytes, at: int) -> int:
+def _skip_blocks(parts: list[AvroType], data: bytes, at: int, empty: Iterator[int]) -> int:
     while True:
         count, at = _long(data, at)
         if count == 0:
@@ -75,7 +81,7 @@ def _skip_blocks(parts: list[AvroType], data: bytes, at: int) -> int:
             raise _FaultError(_CUT)
         for _ in range(abs(count)):
             for part in parts:
-                at = _skip(part, data, at)
+                at = _skip(part, data, at, empty)
 
 
 def _long(data: bytes, at: int) -> tuple[int, int]:

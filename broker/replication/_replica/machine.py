@@ -24,6 +24,7 @@ from odradek.broker.replication._replica.state import (
     may_serve,
 )
 from odradek.network.protocol._replica_tags import Doubt
+from odradek.timer.sharing import shared
 
 _WAIT_BY_DOUBT = {Doubt.NONE: StoreWait.NONE, Doubt.UNSURE: StoreWait.BRIEF, Doubt.LOST: StoreWait.UNTIL_COMPARED}
 
@@ -151,7 +152,7 @@ class Replica:
     def take(self, event: Event) -> ReplicaState:
         """Returns the new state."""
         with _CHANGING:
-            state = self.state = transition(self.state, event)
+            state = self.state = shared(transition(self.state, event))
             self.may_serve = may_serve(state)
             self.takes_writes = self.may_serve and state.role is Role.LEADER
         return state

@@ -49,7 +49,6 @@ def test_a_lower_time_is_looked_up_and_an_upper_one_does_not_cut() -> None:
         datasource.EqualTo(("offset",), None),
         datasource.EqualNullSafe(("offset",), None),
         datasource.LessThan(("timestamp",), None),
-        datasource.IsNull(("timestamp",)),
         datasource.Not(datasource.In(("offset",), (1, None))),
         datasource.Not(datasource.IsNotNull(("partition",))),
         datasource.EqualTo(("topic",), None),
@@ -57,6 +56,10 @@ def test_a_lower_time_is_looked_up_and_an_upper_one_does_not_cut() -> None:
 )
 def test_null_where_no_column_is_null(never: Any) -> None:
     assert narrowed(never) == []
+
+
+def test_a_timestamp_beyond_the_range_of_spark_is_null_in_any_partition() -> None:
+    assert narrowed(datasource.IsNull(("timestamp",))) == RANGES
 
 
 def test_null_beside_numbers() -> None:

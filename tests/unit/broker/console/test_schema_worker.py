@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from functools import reduce
 from pathlib import Path
 
 import pytest
@@ -31,10 +32,12 @@ SCHEMAS = {
     "7.avsc": {"type": "array", "items": "null"},
     "8.avsc": {"type": "array", "items": record("Wide", "boolean", doubling(8))},
     "9.avsc": record("Chain", ["null", "int", "Chain"]),
+    "10.avsc": {"type": "array", "items": reduce(lambda inner, at: record(f"n{at}", inner), range(20), "boolean")},
 }
 GOOD, SEVEN = framed(1, b"\x0e"), Decoded(7, 1, "AVRO")
 CATASTROPHIC = framed(3, b'"' + b"a" * 100 + b'!"')
 HUGE_COUNT = b"\xfe" + b"\xff" * 7 + b"\1"
+SLOW_COUNT = b"\x80\x80\x80\x02"  # 2**21 items, each of 20 nested records
 
 linux_only = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc and an enforced RLIMIT_AS")
 
@@ -117,13 +120,22 @@ def test_the_results_of_one_call_are_bounded(make_worker, schemas, data, fitting
 
 @linux_only
 def test_a_record_that_exhausts_memory(make_worker, schemas):
-    results = make_worker(schemas).decode_many([framed(8, HUGE_COUNT + bytes(1_000_000)), GOOD])
+    results = make_worker(schemas).decode_many([framed(10, b"\x80\x80\x14" + bytes(163_840 + 1)), GOOD])
     assert results == ["decoding needs more than 512 MiB of memory", SEVEN]
 
 
-def test_a_catastrophic_pattern_costs_only_its_own_record(make_worker, schemas):
-    before, reason, after = make_worker(schemas, record_ms=3000).decode_many([GOOD, CATASTROPHIC, GOOD])
-    assert "timed out" in reason
+@pytest.mark.parametrize(
+    ("data", "record_ms", "told"),
+    [
+        (CATASTROPHIC, AMPLE_MS, "must match pattern"),
+        (framed(8, b"\x80\x80\x02" + bytes(16_384 + 1)), AMPLE_MS, "too many records without content"),
+        (framed(10, SLOW_COUNT + bytes(2**21 + 1)), 3000, "timed out"),
+    ],
+    ids=["pattern", "empty records", "deep records"],
+)
+def test_a_costly_value_costs_only_its_own_record(make_worker, schemas, data, record_ms, told):
+    before, reason, after = make_worker(schemas, record_ms=record_ms).decode_many([GOOD, data, GOOD])
+    assert told in reason
     assert before == after == SEVEN
 
 
@@ -189,7 +201,7 @@ while isinstance(worker.decode_many([{GOOD!r}])[0], str):
 print(worker.pid, flush=True)
 if sys.argv[2] == "busy":
     worker._receive = lambda *_: os._exit(0)  # dies after it has sent the request
-    worker.decode_many([{CATASTROPHIC!r}])
+    worker.decode_many([{framed(10, SLOW_COUNT)!r} + bytes(2**21 + 1)])
 os._exit(0)
 """
 

@@ -15,6 +15,7 @@ from odradek.broker.fetching.fetch_contexts import FetchManager
 from odradek.broker.fetching.fetch_session import CachedPartition, FetchSession, FetchSessionCache, PartitionKey
 from odradek.broker.fetching.standby import SWEEP_MS, Standby
 from odradek.broker.metrics import Meter
+from odradek.broker.replication import replica_manager
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication._leader.isr_changes import maybe_shrink_isr
 from odradek.broker.requests.registry import Call
@@ -295,7 +296,7 @@ def test_a_high_watermark_is_told_but_ends_no_wait(leader: Leader, follower: Fol
 def test_another_role_is_told_at_once(
     leader: Leader, follower: Follower, monkeypatch: pytest.MonkeyPatch, before_it_waits: bool
 ) -> None:
-    read = leader.manager.read_from_log
+    read = replica_manager.read_entries
 
     def read_then_change(*given: Any, **more: Any) -> Any:
         results = read(*given, **more)
@@ -304,7 +305,7 @@ def test_another_role_is_told_at_once(
         return results
 
     if before_it_waits:
-        monkeypatch.setattr(leader.manager, "read_from_log", read_then_change)
+        monkeypatch.setattr(replica_manager, "read_entries", read_then_change)
         follower.begin(wait_ms=500)
     else:
         follower.begin(wait_ms=500)

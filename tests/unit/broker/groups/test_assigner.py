@@ -12,6 +12,7 @@ from odradek.broker.config.share_settings import ShareGroupSettings, ShareSettin
 from odradek.broker.groups.consumer.assignors.uniform import assign_uniform
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.requests._group_gate import GroupGate
+from odradek.network.protocol.api import ApiKey
 from tests.support.consumer_groups import CONFIG, Client, group_of
 from tests.support.groups import Coordinator
 from tests.unit.broker.groups.share.harness import Shares
@@ -138,7 +139,8 @@ def test_requests_for_a_busy_group_wait_without_a_thread():
     def call(number):
         raw = SimpleNamespace(dispatch_again=lambda: dispatched.append(number))
         broker = SimpleNamespace(group_coordinator=coordinator.core)
-        return SimpleNamespace(broker=broker, request=SimpleNamespace(group_id="g"), raw=raw)
+        header = SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
+        return SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"), raw=raw)
 
     def hold():
         with group_of(coordinator).lock:

@@ -29,7 +29,7 @@ from tests.support.messages import structs
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _MILLISECOND = datetime.timedelta(milliseconds=1)
 OWN_FIELDS = {
-    "DescribeLogDirsRequest": ("include_tiers", "include_damage", "start_scrub"),
+    "DescribeLogDirsRequest": ("include_tiers", "include_damage", "start_scrub", "remove_set_aside"),
     "DescribeLogDirsResponse": (
         "remote_store",
         "remote_problem",
@@ -39,6 +39,7 @@ OWN_FIELDS = {
         "scrub_unchecked",
         "scrub_started_ms",
         "scrub_has_completed",
+        "set_aside",
     ),
     "DescribeLogDirsPartition": ("remote_size", "upload_lag", "upload_lag_ms"),
 }
