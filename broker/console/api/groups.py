@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from http import HTTPStatus
 from typing import Any
 
@@ -53,7 +54,9 @@ def lags(client: ClusterClient, question: Question) -> Any:
                 partial += [name] if _lacks_a_lag(progress) else []
             else:
                 committed[name] = committed_offsets(client, name)
-                topics[name] = _topics_read(view(client, name), committed[name])
+                topics[name] = {tp.topic for tp in committed[name]}
+                with suppress(CommandError):  # refused if a member reads a topic that the user may not describe
+                    topics[name] = _topics_read(view(client, name), committed[name])
         except AuthenticationFailed:
             raise
         except (CommandError, ConnectionFailed, ApiError):

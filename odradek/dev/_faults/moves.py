@@ -39,6 +39,8 @@ _NOTHING: Final = bytes(10)
 @dataclass
 class _Move:
     on_done: Callable[[], None]
+    members: frozenset[str]
+    """Those at its start. It ends without them, so that the consumers of a later test are left alone."""
     withheld: dict[str, bytes] | None = None
     """Of a cooperative group, once its members have been told to give up everything: what they get afterwards."""
     revoking: dict[str, bool] = field(default_factory=dict)
@@ -55,10 +57,12 @@ class Moves:
 
     def start(self, group_id: str, on_done: Callable[[], None] = lambda: None) -> bool:
         """False unless this broker coordinates such a group of the classic or the consumer protocol, with members."""
-        coordinator, move = self._broker.group_coordinator, _Move(on_done)
+        coordinator = self._broker.group_coordinator
         group = coordinator.owned.find(group_id)
         if not isinstance(group, ClassicGroup | ConsumerGroup) or not group.members:
             return False
+        with group.lock:
+            move = _Move(on_done, frozenset(group.members))
         if isinstance(group, ConsumerGroup) and not (members := self._rotate_or_list(group)):
             self._later(on_done, 2 * HURRIED_HEARTBEAT_MS)
             return True
@@ -113,7 +117,7 @@ class Moves:
         group = self._broker.group_coordinator.owned.find_as(sync.group_id, ClassicGroup)
         given = {each.member_id: bytes(each.assignment) for each in sync.assignments}
         topics = None if group is None else _subscriptions(group, given)
-        if group is None or topics is None:
+        if group is None or topics is None or move.members.isdisjoint(given):
             self._end(sync.group_id, move)
             return
         if move.withheld is None and _COOPERATIVE in (group.protocol_name or ""):

@@ -1,9 +1,14 @@
-"""A total says that it lacks a part."""
+"""Totals for which a part is missing or hidden."""
 
 from types import SimpleNamespace
 
+from odradek.broker.console.api import groups
+from odradek.broker.console.api.question import Question
+from odradek.broker.console.api.reading import EARLIEST, LATEST
 from odradek.broker.console.api.topics import sizes
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.describe_groups import DescribedGroup, DescribeGroupsResponse
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResponse, DescribeLogDirsResult
 
 
@@ -15,3 +20,15 @@ def test_the_size_of_a_broker_with_a_failed_directory_is_partial():
 
     client = SimpleNamespace(brokers=codes.keys, call_broker=describe, metadata=lambda: SimpleNamespace(topics={}))
     assert sizes(client, None)["partial_brokers"] == [1]
+
+
+def test_a_group_that_also_reads_a_hidden_topic_shows_its_lag_in_the_others(monkeypatch):
+    visible = TopicPartition("orders", 0)
+    refusal = DescribeGroupsResponse(groups=[DescribedGroup(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)])
+    client = SimpleNamespace(
+        call_coordinator=lambda *_: refusal,
+        metadata=lambda _: SimpleNamespace(topics={"orders": SimpleNamespace(partitions=[0])}),
+    )
+    monkeypatch.setattr(groups, "committed_offsets", lambda *_: {visible: 3})
+    monkeypatch.setattr(groups, "offsets", lambda *given: {visible: {EARLIEST: 0, LATEST: 10}[given[-1]]})
+    assert groups.lags(client, Question({"groups": ["g"]}))["lags"] == {"g": [7, 1]}
