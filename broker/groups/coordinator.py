@@ -59,6 +59,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
+from odradek.timer.timer import Timer
 
 logger = logging.getLogger("broker.groups.coordinator")
 
@@ -100,10 +101,10 @@ class GroupCoordinator:
         """`new_id` makes the unique part of members' ids; a random uuid unless it is given. Without `share_services`
         there is no `share`, and share groups in the log are only listed. Loaded offsets are checked against
         `topic_registry`, which the coordinator shuts down."""
-        clock, chance, self.scheduler, self._rebalances, self._heartbeats, self._metrics = surroundings
+        clock, chance, self._scheduler, self._rebalances, self._heartbeats, self._metrics = surroundings
         new_id = new_id or (lambda: str(random_uuid(chance)))
         self.config = config
-        self._lanes = Lanes(self.scheduler)
+        self._lanes = Lanes(self._scheduler)
         self._expiring: set[int] = set()
         """The partitions whose lane has a round of the expiry. Lock-free: one task adds, and each round discards."""
         self._is_blocked = _is_blocked
@@ -130,7 +131,7 @@ class GroupCoordinator:
             clock,
             migration,
             lambda: to_text(new_uuid(chance)),
-            self.scheduler,
+            self._scheduler,
         )
         self._classic_members = ClassicMembers(self.consumer, new_id)
         self._offsets_keepers: dict[GroupType, OffsetsGroupKeeper[Any]] = {
@@ -141,7 +142,7 @@ class GroupCoordinator:
         self._share: ShareGroupCoordinator | None = None
         if share_services is not None:
             self._share = self._keepers[GroupType.SHARE] = ShareGroupCoordinator(
-                self.owned, writer, topics, self._heartbeats, self.scheduler, clock, meters, share_services
+                self.owned, writer, topics, self._heartbeats, self._scheduler, clock, meters, share_services
             )
         self.offsets = OffsetService(
             self.owned,
@@ -157,6 +158,11 @@ class GroupCoordinator:
             lambda group: _is_blocked(self.partition_for(group.group_id)) or not _is_free(group.lock),
         )
 
+    @property
+    def timer(self) -> Timer:
+        """For short tasks that must not wait behind loads, which can take all of the scheduler's threads."""
+        return self._rebalances.timer
+
     # --- life ---
 
     @property
@@ -166,9 +172,9 @@ class GroupCoordinator:
 
     def startup(self) -> None:
         """Begin to answer, and to expire offsets."""
-        self.scheduler.startup()
+        self._scheduler.startup()
         interval = self.config.retention_check_interval_ms
-        self.scheduler.schedule("delete-expired-group-metadata", self._expire, interval, interval)
+        self._scheduler.schedule("delete-expired-group-metadata", self._expire, interval, interval)
         owned = self.owned
         gauge = self._metrics.gauge
         gauge(*_METRICS, "NumOffsets", lambda: sum(len(group.offsets) for group in owned.groups_with_offsets()))
@@ -182,7 +188,7 @@ class GroupCoordinator:
     def shutdown(self) -> None:
         """Stop answering; what is stored is the next coordinator's."""
         self.owned.is_active = False
-        self.scheduler.shutdown()
+        self._scheduler.shutdown()
         self._topic_ids.shutdown()
         self._heartbeats.shutdown()
         self._rebalances.shutdown()
@@ -270,7 +276,7 @@ class GroupCoordinator:
         if self.owned.has_failed_at(partition, leader_epoch):
             delay_ms = _retry_delay_ms(waited_ms)
             again = partial(self._load, partition, leader_epoch, delay_ms)
-            self.scheduler.schedule_once("retry-group-load", partial(self._lanes.submit, partition, again), delay_ms)
+            self._scheduler.schedule_once("retry-group-load", partial(self._lanes.submit, partition, again), delay_ms)
         self._commits.on_loaded(group for group in groups if isinstance(group, GroupBase))
         for group in groups:
             if group.type in self._keepers:

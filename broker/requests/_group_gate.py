@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
@@ -10,7 +11,7 @@ from odradek.broker.groups.base import Group
 from odradek.broker.requests.registry import Call
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.request import Request
-from odradek.timer.scheduler import Scheduler
+from odradek.timer.timer import Timer, TimerTask
 
 GATED: Final = frozenset(
     ApiKey[name].value
@@ -22,6 +23,15 @@ _PATIENCE_MS: Final = 10
 """How long a handler thread waits for the lock, and how often it is tried afterwards."""
 _MAX_WAIT_MS: Final = 500
 """Then the requests are dispatched again anyway: the lock's holder may be stuck behind a disk."""
+
+
+class _Retry(TimerTask):
+    def __init__(self, check: Callable[[], None]) -> None:
+        super().__init__(_PATIENCE_MS)
+        self._check = check
+
+    def run(self) -> None:
+        self._check()
 
 
 class GroupGate:
@@ -46,13 +56,12 @@ class GroupGate:
             waiting.append(call.raw)
             if len(waiting) > 1:
                 return True
-        self._check(coordinator.scheduler, group, 0)
+        self._check(coordinator.timer, group, 0)
         return True
 
-    def _check(self, scheduler: Scheduler, group: Group, waited_ms: int) -> None:
+    def _check(self, timer: Timer, group: Group, waited_ms: int) -> None:
         if waited_ms < _MAX_WAIT_MS and not _is_free(group, 0):
-            again = partial(self._check, scheduler, group, waited_ms + _PATIENCE_MS)
-            scheduler.schedule_once("busy-group", again, _PATIENCE_MS)
+            timer.add(_Retry(partial(self._check, timer, group, waited_ms + _PATIENCE_MS)))
             return
         with self._lock:
             waiting = self._waiting.pop(group)

@@ -131,9 +131,12 @@ def test_a_group_overrides_the_broker():
     assert ConsumerGroupConfig.from_kafka_config(config).pace == (None, True)
 
 
-def test_requests_for_a_busy_group_wait_without_a_thread():
+@pytest.mark.parametrize("is_loading", [False, True])
+def test_requests_for_a_busy_group_wait_without_a_thread(is_loading):
     coordinator, gate, dispatched = Assigning(4), GroupGate(), []
     coordinator.joined("a")
+    if is_loading:  # the loads of other partitions take all of the scheduler's threads
+        coordinator.scheduler.tick = lambda: None
     taken, released = threading.Event(), threading.Event()
 
     def call(number):
