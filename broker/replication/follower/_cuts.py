@@ -48,6 +48,10 @@ class FollowerCuts:
             partition.truncate_fully_and_start_at(leader_start, salvages=True)
         else:
             partition.truncate_fully_and_start_at(leader_start)
+        log = partition.log or log
+        recorded = leader_start if recorded_start < 0 else min(recorded_start, leader_start)
+        log.maybe_increment_log_start_offset(recorded, "leader offset increment")
+        log.store_start()  # or after a kill, the missing files would look like a loss
 
     def restore(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
         """For a log that `is_questionable`. False if it must not fetch yet, since it would then count as whole."""

@@ -623,3 +623,18 @@ def replicas_learn_that_the_last_of_them_is_upgraded(site):
     assert not own.state.guidance.is_guarded
     site.start(3)
     site.wait(lambda: own.state.guidance.is_guarded)
+
+
+@script
+def a_follower_that_starts_over_keeps_the_recorded_start_through_a_kill(site):
+    """Its files no longer show that it had the earlier records, so it would take them for lost."""
+    site.cluster.config = CONFIG | {"log.flush.start.offset.checkpoint.interval.ms": "1000000"}
+    site.begin(4)
+    site.stop(3)
+    site.produce(4)
+    site.delete_records(6)
+    site.start(3)
+    site.wait(lambda: 3 in site.state.isr)
+    site.kill(3, 2, 1)
+    site.start(3)
+    assert (site.log(3).recorded_start, site.log(3).log_start_offset) == (6, 6)
