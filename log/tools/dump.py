@@ -68,7 +68,9 @@ def dump_file(path: str | os.PathLike[str], options: DumpOptions) -> Iterator[It
     kind = name.rpartition(".")[2]
     if kind in _READERS_BY_SUFFIX and not name.split(".")[0].isdigit():
         raise ValueError(f"{path}: invalid file name; the name of a segment file begins with its base offset")
-    if kind in _READERS_BY_SUFFIX:
+    if kind == "salvaged":
+        yield from _dump_batches(path, options)
+    elif kind in _READERS_BY_SUFFIX:
         yield from _READERS_BY_SUFFIX[kind](path, options)
     elif name in OFFSET_CHECKPOINTS:
         for (topic, partition), offset in OffsetCheckpoint(path).read().items():
@@ -95,6 +97,10 @@ def _beside(path: Path, suffix: str) -> Path:
 
 def _dump_log(path: Path, options: DumpOptions) -> Iterator[Item]:
     yield Item("note", {"text": f"Log starting offset: {_base_offset(path)}"})
+    yield from _dump_batches(path, options)
+
+
+def _dump_batches(path: Path, options: DumpOptions) -> Iterator[Item]:
     gaps: list[tuple[int, int]] = []
     last_offset: int | None = None
     with path.open("rb") as file:

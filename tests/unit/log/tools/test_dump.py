@@ -8,6 +8,7 @@ import pytest
 
 from odradek.log.errors import CorruptIndexError
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
+from tests.support import wire
 from tests.unit.log.golden import LOGS, dumps
 
 
@@ -91,3 +92,8 @@ def test_unknown_names(tmp_path: Path, name: str) -> None:
 
 def test_the_complete_captures_are_used_when_they_are_there() -> None:
     assert sum(1 for _ in dumps()) > 500
+
+
+def test_records_that_were_set_aside(tmp_path: Path) -> None:
+    (file := tmp_path / f"segment-{0:020d}-0.salvaged").write_bytes(wire.batch([b"a", b"b"]))
+    assert [item.kind for item in dump_file(file, DumpOptions(deep=True))] == ["batch", "record", "record"]
