@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import decimal
+import math
 import struct
 from collections.abc import Callable
 from typing import Any
@@ -35,6 +36,14 @@ def to_float(value: int) -> float:
     if _FLOAT.unpack(_FLOAT.pack(value))[0] != value:
         raise ValueError(f"{value} is not exact as a float")
     return float(value)
+
+
+def finite_double(text: str) -> float:
+    """A `parse_float` for JSON."""
+    number = float(text)
+    if math.isinf(number):
+        raise ValueError(f"{text:.60} is beyond the range of a double")
+    return number
 
 
 def json_double(value: int | float) -> float:

@@ -39,6 +39,8 @@ def linear(pattern: str) -> LinearPattern | None:
         import re2
     except ImportError:
         return None
+    if "{," in pattern:  # a repetition in Python, but plain text in RE2
+        return None
     options = re2.Options()
     options.log_errors, options.never_capture = False, True
     try:

@@ -23,6 +23,8 @@ from odradek.schemas._json_patterns import python_pattern
 _DRAFT_7 = "http://json-schema.org/draft-07/schema#"
 _BEYOND_DRAFT_7 = {"unevaluatedItems", "unevaluatedProperties", "minContains", "maxContains"}
 _LINEAR_FORMATS = {"date", "date-time", "time", "ipv4", "ipv6", "uuid"}
+_SHORT_STRING = 256
+"""No format takes long for so many characters, and the timer costs many times as much as the usual check."""
 _INLINED_LEVELS = 4
 """Python limits the nesting of generated code."""
 
@@ -106,8 +108,12 @@ def _by_fastjsonschema(root: Node) -> Callable[[Any], Any]:
     # The library has no argument for another engine, but its code looks each pattern up there.
     found.__globals__["REGEX_PATTERNS"].update({each: _matcher(each) for each in patterns})
     is_tree = all(uses[id(each)] == 1 or not list(children(each)) for each in nodes)
-    has_slow = any("uniqueItems" in each or each.get("format", "date") not in _LINEAR_FORMATS for each in nodes)
-    return found if is_tree and not has_slow and all(map(linear, patterns)) else limited(found)
+    timed = limited(found)
+    if not is_tree or not all(map(linear, patterns)):
+        return timed
+    if any("uniqueItems" in each or each.get("format", "date") not in _LINEAR_FORMATS for each in nodes):
+        return lambda value: (found if type(value) is str and len(value) <= _SHORT_STRING else timed)(value)
+    return found
 
 
 def _by_python_pattern(schemas: dict[str, Node]) -> dict[str, Node]:

@@ -7,7 +7,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from odradek.schemas._identity import Guid
-from odradek.schemas.errors import UnknownSchemaError
+from odradek.schemas.errors import RegistryError, UnknownSchemaError
 from odradek.schemas.registry import HttpRegistry, Registry, _known
 
 _MISSES = 8
@@ -36,10 +36,10 @@ class _BatchRegistry(HttpRegistry):
             raise
 
     def _highest_id(self) -> int | None:
-        """A registry tells it only together with a schema, and some never do."""
+        """A registry tells it only together with a schema, which this user may be denied, and some never do."""
         known = [each for each in _known(self.place) if not isinstance(each, Guid)]
         query = urlencode({"fetchMaxId": "true", **({"subject": self.subject} if self.subject else {})})
-        with contextlib.suppress(UnknownSchemaError):
+        with contextlib.suppress(RegistryError):
             found = self._get(f"schemas/ids/{max(known, default=1)}?{query}").get("maxId")
             if type(found) is int and found >= max(known, default=1):
                 return found

@@ -14,7 +14,7 @@ from typing import Any
 import pyarrow as pa
 
 from odradek.network._input_limits import load_json
-from odradek.schemas._exact import json_double, json_integer
+from odradek.schemas._exact import finite_double, json_double, json_integer
 from odradek.schemas.json_schema import parse_json_schema, validator
 from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas._columnar.program import Program
@@ -32,6 +32,8 @@ from odradek.spark_jobs.schemas._shapes import ARRAY, RECORD, Shape
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 
 Reader = Callable[[Any], Any]
+_DECODER = json.JSONDecoder(parse_float=finite_double)
+"""With this argument, `json.loads` would build one for every record."""
 _PRIMITIVES = {"string": pa.string(), "integer": pa.int64(), "number": pa.float64(), "boolean": pa.bool_()}
 _KINDS = {
     type(None): "null",
@@ -82,7 +84,7 @@ class JsonDecoder:
         """The parsed and validated JSON."""
         validate = remembered(self._validators, writer, validator)
         try:
-            value = json.loads(payload)
+            value = _DECODER.decode(payload.decode(json.detect_encoding(payload), "surrogatepass"))
             validate(value)
             return value
         except (json.JSONDecodeError, UnicodeDecodeError) as error:

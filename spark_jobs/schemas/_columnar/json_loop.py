@@ -168,7 +168,12 @@ def _number(data: Any, start: int, end: int) -> tuple[int, int, int, int]:
         at = _digits(data, at + 1, end)
     if at >= 0 and at < end and data[at] | 0x20 == _E:
         has_sign = at + 1 < end and (data[at + 1] == _MINUS or data[at + 1] == _PLUS)
-        at = _digits(data, at + 1 + has_sign, end)
+        exponent = at + 1 + has_sign
+        at = _digits(data, exponent, end)
+        if at - exponent > 2 and data[exponent - 1] != _MINUS:  # it may be beyond the range of a double
+            return REFUSED, INTEGER, 0, 0
+    if whole - first > 200:  # likewise
+        return REFUSED, INTEGER, 0, 0
     if at != whole:
         return at, FLOAT, start, at
     value = 0

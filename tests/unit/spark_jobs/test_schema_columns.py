@@ -92,7 +92,8 @@ def test_groups_and_extensions_are_left_to_the_row_decoder():
         (AVRO, LINKED, [b"\0", b"\2\0"], {"by_row": 2}),
         (JSON, True, [b"1", b"null", b""], {"by_columns": 2, "rejected": 1}),
         (JSON, False, [b"1"], {"rejected": 1}),
-        (JSON, {"type": "number"}, [b"1e400", b"-1e-400", b"-0", b"-0.0", b"1" * 400 + b".0"], {"by_columns": 5}),
+        (JSON, {"type": "number"}, [b"1e99", b"-1e-400", b"-0", b"-0.0"], {"by_columns": 4}),
+        (JSON, {"type": "number"}, [b"1e308", b"1e400", b"1" * 400 + b".0"], {"by_row": 1, "rejected": 2}),
         (PROTOBUF, DECIMAL, [b"\0\n\5\n\1\5\x18\2", b"\0", b"\0\n\2\n\5"], {"by_columns": 2, "rejected": 1}),
     ],
 )

@@ -10,7 +10,8 @@ import pytest
 
 from odradek.schemas import _json_costs
 from odradek.schemas._json_patterns import python_pattern
-from odradek.schemas.errors import RecordError, UnknownSchemaError, UnsupportedSchemaError
+from odradek.schemas._json_validation import compiled
+from odradek.schemas.errors import RecordError, RegistryError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF, FolderRegistry, HttpRegistry, Schema
 from odradek.schemas.values import ValueDecoder, ValueEncoder
@@ -57,6 +58,9 @@ def read(writer, reader, payloads, **more):
         (PROTOBUF, "map<int32, int64>", "map<int32, bool>", b"\0\x0a\4\x08\1\x10\2", "2 cannot be read"),
         (PROTOBUF, TIMESTAMP, None, b"\0\x0a\6\x10" + varint(10**9), "cannot have 1000000000 nanoseconds"),
         (JSON, {"type": "number"}, None, b'{"x": 9007199254740993}', "not exact as a double"),
+        (JSON, {"type": "number"}, {"type": "number"}, b'{"x": 1e400}', "1e400 is beyond the range of a double"),
+        (JSON, {"type": "number"}, {"type": "number"}, b'{"x": %s.0}' % (b"9" * 309), "beyond the range"),
+        (JSON, {}, {"title": "text"}, b'{"x": [-2E+308]}', "beyond the range"),
         (JSON, {"type": "integer"}, None, b'{"x": 9007199254740993.0}', "may not be exact"),
         (JSON, {"type": "string", "pattern": r"^(\w+\s?)*$"}, None, b'{"x": "%s!"}' % (b"a" * 4000), "must match"),
         (JSON, {"type": "string", "pattern": r"^(?!b)(\w+)*$"}, None, b'{"x": "%s!"}' % (b"a" * 4000), "must match"),
@@ -79,6 +83,9 @@ def test_a_value_is_rejected_rather_than_changed(monkeypatch, kind, written, wan
         (AVRO, "long", "double", _long(2**60), 2.0**60),
         (PROTOBUF, "int64", "int32", b"\0\x08" + varint(-5), -5),
         (JSON, {"type": "number"}, None, b'{"x": 12345678901234567000}', 1.2345678901234567e19),
+        (JSON, {"type": "number"}, None, b'{"x": 1.7976931348623157E308}', 1.7976931348623157e308),
+        (JSON, {"type": "number"}, None, b'{"x": -Infinity}', float("-inf")),
+        (JSON, {"type": "string", "pattern": "^a{,3}$"}, None, b'{"x": "aa"}', "aa"),
     ],
 )
 def test_an_exact_value_is_kept(kind, written, wanted, payload, value):
@@ -90,6 +97,18 @@ def test_nested_choices_end(monkeypatch):
     branch = {"type": "array", "items": {"$ref": "#"}}
     schema = Schema(1, JSON, json.dumps({"oneOf": [branch, {**branch, "maxItems": 5}]}))
     assert "takes too long" in read(schema, schema, [b"[" * 60 + b"]" * 60])[0]
+
+
+def test_only_a_long_string_pays_for_a_timer_to_check_its_format(monkeypatch):
+    timers = []
+    monkeypatch.setattr(_json_costs.signal, "setitimer", lambda *arguments: timers.append(arguments))
+    validate = compiled({"type": "string", "format": "email"}, ())
+    validate("a@example.com")
+    with pytest.raises(ValueError, match="email"):
+        validate("a")
+    assert not timers
+    validate("a" * 1000 + "@example.com")
+    assert timers
 
 
 def test_re2_matches_what_python_matches():
@@ -153,6 +172,16 @@ def test_many_unknown_ids_need_few_requests(monkeypatch):
     work = Decode(HttpRegistry("http://unknown-ids.invalid"), schema, None, "value", "value", NULL, None)
     found, errors = work.decode(work._decoder(), pa.array([frame_head(n) + b"\2" for n in range(1, 2001)]))
     assert (len(errors), found[49].as_py(), len(paths)) == (1998, {"x": 1}, 51)
+
+
+def test_unknown_ids_fail_only_their_records_if_the_highest_id_is_denied(monkeypatch):
+    def get(_, path):
+        raise RegistryError("HTTP 403") if "fetchMaxId" in path else UnknownSchemaError(path)
+
+    monkeypatch.setattr(HttpRegistry, "_get", get)
+    work = Decode(HttpRegistry("http://denied.invalid"), record(AVRO, "int"), None, "value", "value", NULL, None)
+    _, errors = work.decode(work._decoder(), pa.array([frame_head(n) + b"\2" for n in range(100, 120)]))
+    assert len(errors) == 20
 
 
 def test_schemas_that_spark_cannot_carry():
