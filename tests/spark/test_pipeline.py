@@ -50,7 +50,7 @@ def test_the_totals_are_exact_after_a_kill(cluster, shared_registry, tmp_path):
     code = re.search(r"```python\n(.*?)```", (ROOT / "docs/spark/README.md").read_text(), re.DOTALL)[1]
     (job := tmp_path / "job" / "job.py").parent.mkdir()
     job.write_text(
-        code.replace("http://127.0.0.1:8081", shared_registry.url).replace("127.0.0.1:9092", cluster.bootstrap)
+        code.replace("http://127.0.0.1:18081", shared_registry.url).replace("127.0.0.1:9092", cluster.bootstrap)
     )
     make_topic(cluster, 3, name="orders")
     make_topic(cluster, 1, name="totals")
