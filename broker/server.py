@@ -356,7 +356,7 @@ class BrokerServer:
 
     def _record_stop(self, stop: Stop) -> None:
         if self.session.is_connected:
-            stop.record(self.replica_manager.partitions.leaders())
+            stop.record(self.replica_manager.partitions.online())
 
     def client_endpoints(self) -> Sequence[EndPoint]:
         """Where clients reach this broker; nothing before it serves them."""

@@ -36,7 +36,7 @@ class Registration:
     broker_epoch: int
     stat: Stat
     acknowledged: Mapping[TopicPartition, LogEnd] = field(default_factory=dict)
-    """After a clean stop: where the broker, as the leader, had acknowledged records above the high watermark."""
+    """After a clean stop: where the broker, as a leader, had acknowledged records above the high watermark."""
 
 
 def registration_write(zk: ZnodeAccess, broker: int) -> Create | SetData:

@@ -58,9 +58,9 @@ class Stop:
     def zxid(self) -> int:
         return self._broker_epoch() if self._zxid is None else self._zxid
 
-    def record(self, led: Iterable[Partition]) -> None:
+    def record(self, partitions: Iterable[Partition]) -> None:
         """Takes no lock, since a disk may hang."""
-        ends = {each.topic_partition: end for each in led if (end := _uncommitted(each)) is not None}
+        ends = {each.topic_partition: end for each in partitions if (end := _uncommitted(each)) is not None}
 
         def write() -> None:
             try:
@@ -75,8 +75,9 @@ class Stop:
 
 
 def _uncommitted(partition: Partition) -> LogEnd | None:
-    """The last acknowledged record, if it is uncommitted. Any that an earlier leader wrote may be acknowledged."""
-    log, end = partition.log, max(partition.replica.acknowledged.end, partition.replica.state.led_from)
+    """The last acknowledged record, if it is uncommitted; also of a leader that has just handed over."""
+    log, acknowledged = partition.log, partition.replica.acknowledged
+    end = max(acknowledged.end, acknowledged.exposed_end)
     if log is None or end <= log.high_watermark:
         return None
     epoch = log.leader_epoch_cache.epoch_at(end - 1)

@@ -185,6 +185,22 @@ def a_replica_with_all_that_the_last_leader_acknowledged_leads_at_once(site):
     _leads_within(site, 2, 1_000)
 
 
+@script
+def the_election_waits_for_a_leader_that_has_handed_over_or_restarted(site):
+    site.begin(10, min_insync_replicas=3)
+    site.stop(3)
+    _take_alone(site)
+    site.wait(lambda: site.log(2).log_end_offset == len(site.values))
+    site.stop(1, 2)
+    site.start(1)
+    _leads_within(site, 1, 1_000)
+    site.stop(1)
+    site.start(3)
+    _stays_without_leader(site, 2_000, "broker 1 has acknowledged more")
+    site.start(2)
+    _leads_within(site, 2, 1_000)
+
+
 # -- no wait without a gain --------------------------------------------------------------------------------------------
 
 
