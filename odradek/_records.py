@@ -42,8 +42,6 @@ class TimedCall:
     """One call of a `Cluster`, with a client of its own and a deadline."""
 
     def __init__(self, settings: Mapping[str, str], timeout_s: float) -> None:
-        if not isinstance(timeout_s, int | float):
-            raise TypeError(f"timeout must be a number of seconds, not {type(timeout_s).__name__}")
         self._clock = UnfrozenClock()
         self._timeout_s = timeout_s
         timeout_ms = int(min(timeout_s, 1e9) * 1000)

@@ -332,7 +332,7 @@ class Cluster:
     def _group(self, group: str, timeout: float) -> GroupWatch:
         from odradek._groups import GroupWatch
 
-        return GroupWatch(self._known("own_client"), group, timeout)
+        return GroupWatch(self._client_settings(timeout), group, timeout)
 
     def _fetch_counter(self, topic: str, partition: int, client_id: str) -> Fault:
         """A fault that only counts the next fetch."""
@@ -352,7 +352,7 @@ class Cluster:
     def _exchange(self, topic: str, timeout: float) -> Exchange:
         from odradek._records import Exchange
 
-        return Exchange(self._known("own_client"), topic, timeout)
+        return Exchange(self._client_settings(timeout), topic, timeout)
 
     def kill(self, broker: int) -> None:
         """Send SIGKILL. Other brokers notice after `zookeeper.session.timeout.ms` (6 s unless configured)."""
@@ -471,6 +471,11 @@ class Cluster:
             with contextlib.suppress(ValueError):
                 raise ClusterError(f"{error}: {process.errors()}") from None
             raise
+
+    def _client_settings(self, timeout: float) -> Any:
+        if not isinstance(timeout, int | float):
+            raise TypeError(f"timeout must be a number of seconds, not {type(timeout).__name__}")
+        return self._known("own_client")
 
     def _known(self, name: str) -> Any:
         if self._connection is None:
