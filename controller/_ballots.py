@@ -127,7 +127,7 @@ class Ballots:
             min_isr = len(replicas) if keeps_all else self.min_isr(partition.topic)
             after = with_eligibility(before, after, replicas, min_isr)
         elif before.eligibility.is_stored or not after.eligibility.is_empty:
-            after = replace(after, eligibility=_Eligibility(is_stored=before.eligibility.is_stored))
+            after = replace(after, _eligibility=_Eligibility(is_stored=before.eligibility.is_stored))
         return replace(after, controller_epoch=self._cluster.epoch)
 
     def come_back(self, wait: Verdict | None) -> None:

@@ -47,7 +47,7 @@ def with_eligibility(
     if unclean_epoch >= 0 and after.leader != NO_LEADER and set(replicas) <= set(after.isr):
         unclean_epoch = -1  # no replica has records of the abandoned history any more
     found = _Eligibility(eligible, unclean_epoch, known.is_stored, known.is_restored and after.leader == NO_LEADER)
-    return after if found == after.eligibility else replace(after, eligibility=found)
+    return after if found == after.eligibility else replace(after, _eligibility=found)
 
 
 def candidates_of(state: PartitionState, replicas: Collection[int]) -> list[int]:

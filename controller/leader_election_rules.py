@@ -108,4 +108,4 @@ def _elected_uncleanly(state: PartitionState, leader: int, record_recovery: bool
 
 def _with_new_history(state: PartitionState) -> PartitionState:
     """Followers give up the committed records of earlier epochs that this leader lacks."""
-    return replace(state, eligibility=replace(state.eligibility, unclean_epoch=state.leader_epoch))
+    return replace(state, _eligibility=replace(state.eligibility, unclean_epoch=state.leader_epoch))

@@ -56,9 +56,6 @@ class Chaos:
         self._fired: Counter[str] = Counter()
         self._chances: dict[str, bool] = {}
 
-    def pytest_report_header(self) -> str:
-        return f"kafka chaos: seed {self._seed}"
-
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, None, None]:
         test = item.stash[_TEST] = _Test(self._seed, item.nodeid)

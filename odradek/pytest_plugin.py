@@ -177,6 +177,10 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(Chaos(seed))
 
 
+def pytest_report_header(config: pytest.Config) -> list[str]:
+    return [f"kafka chaos: seed {seed}"] if (seed := _option(config, "kafka_chaos")) else []
+
+
 # ---------------------------------------------------------------------- markers
 
 

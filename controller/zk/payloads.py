@@ -348,7 +348,11 @@ class PartitionState:
     controller_epoch: int
     recovery_state: int = RECOVERED
     partition_epoch: int = 0
-    eligibility: _Eligibility = field(default=_Eligibility(), repr=False)
+    _eligibility: _Eligibility = field(default=_Eligibility(), repr=False)
+
+    @property
+    def eligibility(self) -> _Eligibility:
+        return self._eligibility
 
 
 @lru_cache(maxsize=_STATES)

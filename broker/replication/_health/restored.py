@@ -58,7 +58,7 @@ def _voided(
             continue
         if broker_id in topic.assignment[tp.partition].replicas:
             eligibility = replace(state.eligibility, replicas=(), is_restored=True)
-            voided[tp] = replace(state, leader=NO_LEADER, leader_epoch=epoch, eligibility=eligibility)
+            voided[tp] = replace(state, leader=NO_LEADER, leader_epoch=epoch, _eligibility=eligibility)
     return voided
 
 
