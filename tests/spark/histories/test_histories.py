@@ -7,6 +7,7 @@ from tests.spark.histories.jobs import Jobs
 from tests.spark.histories.run import play
 
 
+@pytest.mark.timeout(1800)  # Spark needs minutes for each history, and longer beside other tests
 @pytest.mark.parametrize("seeds", [[6], [5, 7]], ids=["delta", "iceberg"])
 def test_histories_match_the_model(seeds, cluster, shared_registry, tmp_path):
     with Jobs(history(seeds[0]).table, tmp_path) as jobs:
