@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from functools import partial
 
+from odradek.broker.config.share_settings import _pace_of
 from odradek.broker.groups._assigner import Assigner
 from odradek.broker.groups.consumer.metadata import TopicsView
 from odradek.broker.groups.consumer.requests import HeartbeatCallback, HeartbeatResult
@@ -62,7 +63,7 @@ class ShareGroupCoordinator:
         self._assigner: Assigner[ShareGroup] = Assigner(
             scheduler,
             clock.monotonic_ms,
-            lambda group_id: services.settings_of(group_id).pace,
+            lambda group_id: _pace_of(services.settings_of(group_id)),
             lambda group: _prepare(group, topics(), clock.wall_ms()),
             ShareUpdate,
             self._write,

@@ -8,7 +8,7 @@ import pytest
 
 from odradek.broker.config._pace import Pace
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.share_settings import ShareGroupSettings, ShareSettings
+from odradek.broker.config.share_settings import ShareGroupSettings, _PacedSettings
 from odradek.broker.groups.consumer.assignors.uniform import assign_uniform
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.requests._group_gate import GroupGate
@@ -116,7 +116,8 @@ def test_an_assignment_of_a_group_that_has_emptied_is_dropped():
 
 def test_a_share_group_waits_for_the_interval_after_its_first_partitions():
     shares = Shares()
-    shares.services.settings_of = lambda _: ShareSettings(pace=Pace(2000))
+    settings = _PacedSettings()
+    settings.pace, shares.services.settings_of = Pace(2000), lambda _: settings
     assert (len(shares.assigned("a")), len(shares.assigned("b"))) == (2, 0)
     shares.advance(2050)
     assert (len(shares.assigned("a")), len(shares.assigned("b"))) == (1, 1)
