@@ -39,6 +39,8 @@ SHORT_FORMS = {
     "tests.peers.kazoo": ["-k test_create_ephemeral"],
     "tests.peers.kgo": ["--brokers 1 -run ^TestClient_Produce$"],
     "tests.simulation": ["1 1"],
+    "tests.simulation.operators": ["0 1"],
+    "tests.simulation.operators.mutations": ["--seeds 300 no_election_waits_for_the_last_leader"],
     "tests.simulation.real.drawn_damage": ["0 1"],
     "tests.simulation.real.mutations": ["--seeds 40 an_abort_commits"],
     "tests.simulation.tiered": ["0 1"],
