@@ -275,8 +275,8 @@ def test_a_topics_consumers_with_their_lag(visit: Visit, cluster: Cluster, parti
         assert member.poll(60) is not None
         page.reload()
         assert rows(page, "Consumers") == [
-            [f"{HARM}{partitions}", "○Empty", "0", f"2 of {partitions}", "8"],
             [f"new-{partitions}", "●Stable", "1", f"0 of {partitions}", "20"],
+            [f"{HARM}{partitions}", "○Empty", "0", f"2 of {partitions}", "8"],
         ]
     finally:
         member.close()
