@@ -117,7 +117,9 @@ class TestGroups:
         page = visit.open("/groups/billing")
         found = rows(page, "Offsets")
         assert {row[0] for row in found} == {"orders"}
-        committed = sum(int(row[2]) for row in found)
+        assert len(found) == 6, "partitions without a commit are listed too"
+        committed = sum(int(row[2]) for row in found if row[2] != "\u2013")
+        assert committed > 0
         assert sum(int(row[4]) for row in found) == sum(int(row[3]) for row in found) - committed
         expect(page.get_by_text("This group has no members")).to_be_visible()
 
