@@ -27,8 +27,8 @@ INT, LONG = Source("AVRO", '"int"'), Source("AVRO", '"long"')
 PROTO = Source(
     "PROTOBUF", 'syntax = "proto3"; import "a.proto"; message B { A a = 1; }', (("a.proto", "message A {}"),)
 )
-# The reader's pattern backtracks without end on the writer's value.
-ENDLESS = Source("JSON", '{"pattern": "^(a+)+$"}'), Source("JSON", json.dumps({"const": "a" * 60 + "b"}))
+# The reader's pattern backtracks without end on the writer's value. The backreference keeps it from RE2.
+ENDLESS = Source("JSON", json.dumps({"pattern": r"^(a+)+\1$"})), Source("JSON", json.dumps({"const": "a" * 60 + "b"}))
 
 
 @pytest.fixture
