@@ -7,6 +7,7 @@ from itertools import filterfalse
 from typing import Any, Final, TypeVar
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
+from odradek.broker.groups.base import Group
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
@@ -120,10 +121,14 @@ def _is_group_busy(broker: BrokerContext, group_id: str) -> bool:
 def _busy_group(broker: BrokerContext, group_id: str) -> object | None:
     owned = broker.group_coordinator.owned
     group = owned.served(owned.partition_of(group_id), group_id)
-    if group is None or not group.lock.acquire(blocking=False):
-        return group
-    group.lock.release()
-    return None
+    return group if group is not None and _is_busy(group) else None
+
+
+def _is_busy(group: Group) -> bool:
+    if group.lock.acquire(False):
+        group.lock.release()
+        return False
+    return True
 
 
 def _group_operations(call: Call[Any], group_id: str) -> int:

@@ -6,16 +6,18 @@ group's lock, or its append may wait for the disk.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from operator import itemgetter
 from typing import Final
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
 from odradek.broker.requests._failures import fail_request
+from odradek.broker.requests._offset_commit.decisions import Decision, Decisions
 from odradek.broker.requests._offset_commit.storing import Commits
 from odradek.broker.requests._offset_commit.wire import ParsedCommit, parse_commit
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.group_checks import _is_group_busy
+from odradek.broker.requests.group_checks import _is_busy
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import Call
 from odradek.broker.turns.calls import _by_directory, _may_wait, note_waiting, share_time
@@ -27,8 +29,8 @@ MAX_COMMIT_BYTES: Final = 1 << 13
 _MAX_WEIGHT: Final = 256 * MAX_COMMIT_BYTES
 """The limit of a request's size times the length of its group id, which each of its records repeats."""
 
-_Taken = tuple[Request, ParsedCommit, int, PartitionLog | None]
-"""With its partition of the offsets topic, and the log of that."""
+_Taken = tuple[Request, ParsedCommit | Decision, Sequence[int] | None, int, PartitionLog | None]
+"""With the offsets for a decision, its partition of the offsets topic, and the log of that."""
 
 
 class OffsetCommitGroups:
@@ -36,59 +38,73 @@ class OffsetCommitGroups:
 
     def __init__(self, broker: BrokerContext) -> None:
         self._broker = broker
+        self._decisions: Decisions | None = None
+        """Lock-free: replaced as a whole."""
 
     def handle(self, requests: list[Request]) -> list[Request]:
-        broker = self._broker
+        broker, authorizer = self._broker, self._broker.authorizer
         began_ns = requests[0].responder.now_ns() if broker.quotas.request.is_active else None
-        partitions, log_of = broker.group_coordinator.owned.partitions, broker.replica_manager.partitions.log_of
+        decisions = self._decisions = self._decisions.current() if self._decisions else Decisions(broker)
+        served, log_of = broker.group_coordinator.owned.served, broker.replica_manager.partitions.log_of
         declined = []
         taken: list[_Taken] = []
+        commit: ParsedCommit | Decision | None
         for request in requests:
-            header = request.header
-            if request.size > MAX_COMMIT_BYTES or header.api_version == 0:
-                declined.append(request)
-                continue
             try:
-                parsed = parse_commit(request)
-                group_id = parsed.committer.group_id
-                partition = partition_for(group_id, partitions)
-                log = log_of(OFFSETS_TOPIC, partition)
-                if (
-                    request.size * len(group_id) > _MAX_WEIGHT
-                    or (log is not None and _may_wait(log.local.config))
-                    or _is_group_busy(broker, group_id)
-                ):
+                commit = decisions.by_connection.get(request.connection)
+                offsets = None if commit is None else commit.offsets_in(request)
+                if commit and offsets and (authorizer.allows_everything or commit.is_allowed(request, authorizer)):
+                    partition = commit.partition
+                elif commit := _parse_small(request):
+                    offsets, partition = None, partition_for(commit.committer.group_id, decisions.partitions)
+                else:
+                    declined.append(request)
+                    continue
+                log, group = log_of(OFFSETS_TOPIC, partition), served(partition, commit.committer.group_id)
+                if (log is not None and _may_wait(log.local.config)) or (group is not None and _is_busy(group)):
                     declined.append(request)
                 else:
-                    taken.append((request, parsed, partition, log))
+                    taken.append((request, commit, offsets, partition, log))
             except Exception as error:
                 fail_request(request, broker, error)
         if len(requests) > 1 and broker.replica_manager.disks.has_several:
-            _by_directory(broker, taken, _directory_of, itemgetter(0), partial(self._commit, began_ns))
+            _by_directory(broker, taken, _directory_of, itemgetter(0), partial(self._commit, decisions, began_ns))
         else:
-            self._commit(began_ns, taken)
+            self._commit(decisions, began_ns, taken)
         return declined
 
-    def _commit(self, began_ns: int | None, parsed_requests: list[_Taken]) -> None:
+    def _commit(self, decisions: Decisions, began_ns: int | None, taken: list[_Taken]) -> None:
         """`began_ns` is None without a request quota."""
         broker, make_call = self._broker, Call if began_ns is None else QuotaCall
-        commits, taken = Commits(broker), []
-        for request, parsed, partition, _ in parsed_requests:
+        commits, added = Commits(broker, decisions), []
+        for request, commit, offsets, partition, _ in taken:
             try:
-                request.connection.api_key = request.header.api_key
-                commits.add(make_call(request, None, broker), parsed, partition)
-                taken.append(request)
+                if isinstance(commit, Decision):
+                    commits.repeat(make_call(request, None, broker), commit, offsets or ())
+                else:
+                    request.connection.api_key = request.header.api_key
+                    commits.add(make_call(request, None, broker), commit, partition)
+                added.append(request)
             except Exception as error:
                 fail_request(request, broker, error)
         commits.store()
         if began_ns is not None:
-            share_time(taken, began_ns)
+            share_time(added, began_ns)
         elif commits.waiting:
-            note_waiting(taken)
+            note_waiting(added)
         commits.respond()
         if broker.action_queue.actions:
             broker.action_queue.run()
 
 
+def _parse_small(request: Request) -> ParsedCommit | None:
+    """None if the request costs too much. Raises ProtocolError."""
+    if request.size > MAX_COMMIT_BYTES or request.header.api_version == 0:
+        return None
+    parsed = parse_commit(request)
+    return parsed if request.size * len(parsed.committer.group_id) <= _MAX_WEIGHT else None
+
+
 def _directory_of(taken: _Taken) -> str | None:
-    return None if taken[3] is None else taken[3].parent_dir
+    *_, log = taken
+    return None if log is None else log.parent_dir

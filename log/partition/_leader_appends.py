@@ -24,7 +24,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.earlier_batches import recall_earlier_batches
 from odradek.log.producers.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
 from odradek.log.records._append_types import DELTA, DETAIL, AppendOrigin, Batch, CheckedBatch, refused
-from odradek.log.records._batch_checks import check_batch
+from odradek.log.records._batch_checks import check_batch, check_own
 from odradek.log.records._budget import Budget
 from odradek.log.records._traits import CONTROL, NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REBUILT, REFUSED, TRANSACTIONAL
 from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET, RecordBatch
@@ -36,6 +36,7 @@ _MAX_PARTS: Final = 2 * MAX_BATCHES_PER_WRITE
 _MAX_JOINED_BYTES: Final = 128 << 10
 """Beyond this, copying batches into one buffer costs more than another write."""
 
+_COORDINATOR: Final = AppendOrigin.COORDINATOR
 _STAMPED: Final = NEEDS_APPEND_TIME | NEEDS_CREATE_TIME
 _NOT_AS_SENT: Final = _STAMPED | REBUILT | REFUSED
 _assigned: Final = Struct(">qii").pack  # base offset, length, leader epoch
@@ -173,11 +174,12 @@ class Run:
         if isinstance(log, Exception):
             self.batches |= {sender: refused(records, log) for sender, records in sent}
             return
-        clock = log.env.clock
-        budget = Budget(clock.wall_ms(), clock.monotonic_ns)
+        config, is_own = log.local.config, self.origin is _COORDINATOR
         for sender, records in sent:
             try:
-                self.batches[sender] = check_batch(records, self.origin, log.local.config, budget)
+                self.batches[sender] = (is_own and check_own(records, config)) or check_batch(
+                    records, self.origin, config, Budget(log.env.clock.wall_ms(), log.env.clock.monotonic_ns)
+                )
             except Exception as error:
                 self.batches[sender] = refused(records, error)
 

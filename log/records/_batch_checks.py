@@ -27,6 +27,7 @@ _UNREADABLE: Final = _traits.MISFRAMED | _traits.OVERSIZED | _traits.WRONG_CHECK
 HEADER_FAULTS: Final = _UNREADABLE | _traits.NUMBERED | _traits.MISCOUNTED | _traits.CONTROL
 """With one of these, the records of a client's batch are not read."""
 _TIME_FAULTS: Final = _traits.SENT_WITH_APPEND_TIME | _traits.WRONG_MAX_TIMESTAMP
+_NO_WORK: Final = Budget(0, loop_bytes_left=0, bytes_left=0)
 
 
 def concerns_of(config: LogConfig) -> int:
@@ -49,11 +50,17 @@ def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: B
         records = records.sent  # the topic's settings have changed meanwhile
     if origin is _CLIENT:
         return apply_rules(scan(records, config.max_message_bytes, HEADER_FAULTS, budget), origin, config, budget)
-    # A coordinator has built it in this process, so its records are read only to be rebuilt.
-    batch = scan(records, config.max_message_bytes, _traits.EVERYTHING, budget)
+    return check_own(records, config) or apply_rules(
+        scan(records, config.max_message_bytes, _UNREADABLE, budget), origin, config, budget
+    )
+
+
+def check_own(records: Buffer, config: LogConfig) -> Batch | None:
+    """A batch that was built in this process, so that its records need no check. None if it is refused or rebuilt."""
+    batch = scan(records, config.max_message_bytes, _traits.EVERYTHING, _NO_WORK)
     traits = batch[TRAITS]
     if traits & _UNREADABLE or not (config.compression_type == "producer" or _keeps_codec(traits, config)):
-        return apply_rules(scan(records, config.max_message_bytes, _UNREADABLE, budget), origin, config, budget)
+        return None
     return _with_stamp(batch, config)
 
 

@@ -76,6 +76,6 @@ class CommitShape:
 
 
 def _without_offsets(parsed: ParsedCommit) -> object:
-    committer, retention_ms, topics, _ = parsed
+    committer, retention_ms, topics, *_ = parsed
     rows = [(name, *zip(indexes, *rest, strict=False)) for name, indexes, _, *rest in topics]
     return committer, retention_ms, rows

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import namedtuple
 from collections.abc import Callable, Container, Iterable
-from itertools import chain
+from itertools import chain, repeat
+from operator import is_
 from typing import NamedTuple
 
 from odradek.log.topic_partition import TopicPartition
@@ -46,6 +47,9 @@ class CommittedOffset(NamedTuple):
     value: OffsetAndMetadata
 
 
+_COMMITTED = repeat(CommittedOffset)
+
+
 def commit_timestamp(commit: CommittedOffset) -> int:
     """The time from which an offset ages where nothing else is known."""
     return commit.value.commit_timestamp
@@ -59,10 +63,12 @@ class GroupOffsets:
     acknowledged in time is unconfirmed: it is not served yet, but a load would find it.
     """
 
-    __slots__ = ("_earlier", "_group_id", "committed", "pending", "pending_txn", "unconfirmed")
+    __slots__ = ("_earlier", "_group_id", "_latest", "committed", "pending", "pending_txn", "unconfirmed")
 
     def __init__(self, group_id: str) -> None:
         self._group_id = group_id
+        self._latest = -1
+        """The last batch whose offsets have taken effect since the load."""
         self.committed: dict[TopicPartition, CommittedOffset] = {}
         self.pending: dict[TopicPartition, OffsetAndMetadata] = {}
         self.pending_txn: dict[int, dict[TopicPartition, CommittedOffset]] = {}
@@ -115,7 +121,13 @@ class GroupOffsets:
 
     def all_appended(self, offsets: dict[TopicPartition, OffsetAndMetadata], batch_offset: int) -> None:
         """The batch with these offsets is in the log and acknowledged."""
-        pending = self.pending
+        pending, values = self.pending, offsets.values()
+        is_alone = len(pending) == len(offsets) and not self._earlier and all(map(is_, pending.values(), values))
+        if is_alone and batch_offset > self._latest:
+            self.committed.update(zip(offsets, map(_new, _COMMITTED, zip(repeat(batch_offset), values))))  # noqa: B905
+            self._latest = batch_offset
+            pending.clear()
+            return
         for partition, value in offsets.items():
             if pending.get(partition) is value:
                 del pending[partition]
@@ -245,6 +257,7 @@ class GroupOffsets:
         current = self.committed.get(partition)
         if current is None or current.batch_offset < commit.batch_offset:
             self.committed[partition] = commit
+            self._latest = max(self._latest, commit.batch_offset)
 
     def _values_of(self, partition: TopicPartition) -> list[OffsetAndMetadata]:
         stores = (self.committed, self.unconfirmed, *self.pending_txn.values())

@@ -13,6 +13,7 @@ from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.offsets.committer import TransactionalProducer
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records import keys, values
+from odradek.broker.groups.records._commit_series import SeriesOffsets
 from odradek.broker.groups.records.offset_batches import offsets_batch
 from odradek.broker.internal_topic_names import partition_for
 from odradek.log.records.record import BatchBuilder
@@ -152,7 +153,8 @@ class GroupWriter:
                 on_done(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
                 continue
             try:
-                batches.append((offsets_batch(group_id, offsets, version, now, config.compression_codec), on_done))
+                encode = offsets.series.batch if type(offsets) is SeriesOffsets else offsets_batch
+                batches.append((encode(group_id, offsets, version, now, config.compression_codec), on_done))
             except Exception:
                 logger.exception("the offsets of group %s could not be encoded", group_id)
                 on_done(ErrorCode.UNKNOWN_SERVER_ERROR, -1)

@@ -5,6 +5,7 @@ Every request keeps its own batch, checks and errors.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import lru_cache, partial
 from itertools import chain
 from threading import get_ident
@@ -14,6 +15,7 @@ from odradek.broker.groups.offsets.commits import Commit, Offsets, Results
 from odradek.broker.groups.offsets.group_offsets import OffsetWithTopicId
 from odradek.broker.groups.offsets.zookeeper import commit_to_zookeeper
 from odradek.broker.requests._failures import fail_request
+from odradek.broker.requests._offset_commit.decisions import Decision, Decisions
 from odradek.broker.requests._offset_commit.responses import Reply, send, topic_result
 from odradek.broker.requests._offset_commit.wire import FIRST_VERSION_WITH_TOPIC_IDS, ParsedCommit
 from odradek.broker.requests.context import BrokerContext
@@ -32,17 +34,18 @@ _partition: Final = lru_cache(maxsize=16384)(TopicPartition)
 
 
 class Commits:
-    """One thread calls `add` for each request, then `store`, then `respond`.
+    """One thread calls `add` or `repeat` for each request, then `store`, then `respond`.
 
     Results that this thread gets before `respond` wait for it, so that their responses are sent together and without a
     group's lock. Any other result is sent at once.
     """
 
-    __slots__ = ("_broker", "_by_partition", "_now_ms", "_ready", "_snapshot", "_thread", "waiting")
+    __slots__ = ("_broker", "_by_partition", "_decisions", "_now_ms", "_ready", "_snapshot", "_thread", "waiting")
 
-    def __init__(self, broker: BrokerContext) -> None:
+    def __init__(self, broker: BrokerContext, decisions: Decisions | None = None) -> None:
         self._broker = broker
-        self._snapshot = broker.metadata_cache.snapshot
+        self._decisions = decisions
+        self._snapshot = (decisions or broker.metadata_cache).snapshot
         self._now_ms = broker.clock.wall_ms()
         self._thread: int | None = get_ident()
         self._by_partition: dict[int, list[Commit]] = {}
@@ -55,7 +58,7 @@ class Commits:
 
         Version 0 is stored here, and waits for ZooKeeper.
         """
-        committer, retention_ms, topics, encoded = parsed
+        committer, retention_ms, topics, encoded, _, _ = parsed
         require_group(call, _READ, committer.group_id)
         require_static_members(call, committer.group_instance_id)
         now, version, snapshot = self._now_ms, call.header.api_version, self._snapshot
@@ -87,6 +90,14 @@ class Commits:
         else:
             self.waiting[call] = partition, reply
             self._by_partition.setdefault(partition, []).append((committer, offsets, partial(self._on_results, call)))
+            if self._decisions is not None and encoded and not (refused or unknown) and expiry is None:
+                self._decisions.keep(call.connection, Decision(call.raw, parsed, partition, offsets, reply))
+
+    def repeat(self, call: Call[Any], decision: Decision, numbers: Sequence[int]) -> None:
+        """`add` for an authorized request that differs from the decided one only in the `numbers` of its offsets."""
+        self.waiting[call] = decision.partition, decision.reply
+        commit = decision.committer, decision.series.commit(numbers, self._now_ms), partial(self._on_results, call)
+        self._by_partition.setdefault(decision.partition, []).append(commit)
 
     def store(self) -> None:
         """Hand the commits to the coordinator. An exception fails the requests for its partition."""

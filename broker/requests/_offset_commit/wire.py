@@ -45,6 +45,9 @@ class ParsedCommit(NamedTuple):
     topics: list[Topic]
     response: bytes | None
     """The response without errors, from the correlation id's end on; None if the codec has to encode it."""
+    positions: Sequence[range] = ()
+    """Of each topic's offsets in the frame; empty if the codec has read the request."""
+    frame: bytes = b""
 
 
 class _IrregularError(Exception):
@@ -76,6 +79,15 @@ def from_message(message: OffsetCommitRequest, version: int) -> ParsedCommit:
     return ParsedCommit(committer, message.retention_time_ms, topics, None)
 
 
+def layout_of(parsed: ParsedCommit, start: int) -> Struct:
+    """Cuts the body of a request with `positions` into its offsets and, around each, the other bytes."""
+    fields = f">{start}x"
+    for each in parsed.positions:
+        fields += f"{each.start - start}sq" + f"{each.step - 8}sq" * (len(each) - 1)
+        start = each[-1] + 8
+    return Struct(f"{fields}{len(parsed.frame) - start}s")
+
+
 def _columns(topic: OffsetCommitRequestTopic, version: int) -> Topic:
     partitions = topic.partitions
     return (
@@ -98,6 +110,7 @@ def _unpack_flexible(frame: bytes, start: int, version: int) -> ParsedCommit:
     committer, _ = _committer(frame[start:at], version)
     response = b"\0\0\0\0\0" + frame[at:end]  # after the header's tagged fields and the throttle time
     topics: list[Topic] = []
+    positions = []
     name: str | bytes
     while count:
         start = end
@@ -120,11 +133,12 @@ def _unpack_flexible(frame: bytes, start: int, version: int) -> ParsedCommit:
             raise _IrregularError
         topic = _topic(name, frame[at:end], size, _rows(width, True), True)
         topics.append(topic)
+        positions.append(range(at + 4, end, width))
         response += frame[start:at] + b"".join(map(_FLEXIBLE_RESULT, topic[1])) + b"\0"
         count, end = count - 1, end + 1
     if frame[end] or (len(topics) > 1 and _repeats_a_topic(topics)):
         raise _IrregularError
-    return _new(ParsedCommit, (committer, -1, topics, response + b"\0"))
+    return _new(ParsedCommit, (committer, -1, topics, response + b"\0", positions, frame))
 
 
 def _unpack_classic(frame: bytes, start: int, version: int) -> ParsedCommit:
@@ -138,6 +152,7 @@ def _unpack_classic(frame: bytes, start: int, version: int) -> ParsedCommit:
     committer, retention_ms = _committer(frame[start:at], version)
     response = (b"\0\0\0\0" if version >= 3 else b"") + frame[at:end]
     topics: list[Topic] = []
+    positions = []
     has_epochs = version >= 6
     fixed = 18 if has_epochs else 14
     while count:
@@ -149,11 +164,12 @@ def _unpack_classic(frame: bytes, start: int, version: int) -> ParsedCommit:
         end = at + size * width
         topic = _topic(frame[start + 2 : at - 4].decode(), frame[at:end], size, _rows(width, has_epochs), False)
         topics.append(topic if has_epochs else (*topic[:3], _ABSENT, *topic[4:]))
+        positions.append(range(at + 4, end, width))
         response += frame[start:at] + b"".join(map(_RESULT, topic[1]))
         count -= 1
     if len(topics) > 1 and _repeats_a_topic(topics):
         raise _IrregularError
-    return _new(ParsedCommit, (committer, retention_ms, topics, response))
+    return _new(ParsedCommit, (committer, retention_ms, topics, response, positions, frame))
 
 
 @lru_cache(maxsize=8192)

@@ -1,11 +1,18 @@
-"""Whenever an append uses a kept decision, a route or a window, it is compared with one that is made anew."""
+"""Whenever an append uses a kept decision (a route, a window, a commit), it is compared with one made anew."""
 
 from __future__ import annotations
 
+from itertools import count
 from typing import Any
 
+from odradek.broker.groups.records._commit_series import CommitSeries
+from odradek.broker.groups.records.offset_batches import offsets_batch
+from odradek.broker.requests._offset_commit.decisions import Decisions
+from odradek.broker.requests._offset_commit.storing import Commits
+from odradek.broker.requests._offset_commit.wire import from_message, parse_commit
 from odradek.broker.requests._produce.routes import Routes
 from odradek.log.partition import _leader_appends
+from odradek.network.protocol.uuids import ZERO_UUID
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.history import History
@@ -30,6 +37,33 @@ class KeptDecisions:
 
         cluster.patch(Routes, "current", checked_routes)
         cluster.patch(_leader_appends, "_write_leading", checked_write)
+        self._watch_commits(cluster)
+
+    def _watch_commits(self, cluster: Cluster) -> None:
+        current, repeat, batch = Decisions.current, Commits.repeat, CommitSeries.batch
+
+        def checked_decisions(decisions: Decisions) -> Decisions:
+            found = current(decisions)
+            self._stale += stale_decisions(found)
+            return found
+
+        def checked_repeat(commits: Commits, call: Any, decision: Any, numbers: Any) -> None:
+            repeat(commits, call, decision, numbers)
+            committer, offsets, _ = commits._by_partition[decision.partition][-1]
+            rows = [(tp.partition, *value[:3]) for tp, value in offsets.items()]
+            sent = from_message(call.raw.message, call.version)
+            sent_rows = [row for _, *columns, _ in sent.topics for row in zip(*columns, strict=True)]
+            if (committer, rows, decision.reply[0]) != (sent.committer, sent_rows, parse_commit(call.raw).response):
+                self._stale.append(f"{call.raw.message} was taken for the commit of {offsets} by {committer}")
+
+        def checked_batch(series: CommitSeries, *arguments: Any) -> bytes:
+            if (kept := batch(series, *arguments)) != offsets_batch(*arguments):
+                self._stale.append(f"the kept records of group {arguments[0]} are out of date")
+            return kept
+
+        cluster.patch(Decisions, "current", checked_decisions)
+        cluster.patch(Commits, "repeat", checked_repeat)
+        cluster.patch(CommitSeries, "batch", checked_batch)
 
     def check(self) -> None:
         if self._stale:
@@ -47,6 +81,18 @@ def stale_routes(kept: Routes) -> list[str]:
             differing = [each for each in route.__slots__ if getattr(route, each) != getattr(new, each)]
             if differing or name != fresh.name_of(key) or kept._is_costly(log):
                 found.append(f"the kept route of {route.tp} is out of date: {differing}")
+    return found
+
+
+def stale_decisions(kept: Decisions) -> list[str]:
+    cache, owned, found = kept._broker.metadata_cache, kept._broker.group_coordinator.owned, []
+    for decision in kept.by_connection.values():
+        group_id = decision.committer.group_id
+        if decision.partition != owned.partition_of(group_id) or not all(
+            cache.contains(*tp) and value.topic_id == cache.snapshot.topic_ids.get(tp.topic, ZERO_UUID)
+            for tp, value in decision.series.commit(count(), 0).items()
+        ):
+            found.append(f"the kept decision on a commit of group {group_id} is out of date")
     return found
 
 

@@ -23,6 +23,7 @@ from odradek.broker.groups.records import loader
 from odradek.broker.groups.records.writer import GroupWriter
 from odradek.broker.replication import become_leader_or_follower
 from odradek.broker.replication.partition import Partition
+from odradek.broker.requests._offset_commit.decisions import Decision
 from odradek.broker.transactions import state_manager
 from odradek.broker.transactions.coordinator import TransactionCoordinator
 from odradek.log.cleaner import swap
@@ -262,13 +263,22 @@ def offsets_of_aborted_transactions_hold(patch: Patch) -> None:
 
 @mutation(Invariant.COMMITTED_OFFSETS)
 def the_oldest_commit_wins(patch: Patch) -> None:
-    real = GroupOffsets._take
+    real = GroupOffsets.all_appended
 
-    def take(self: Any, partition: Any, commit: Any) -> None:
-        if self.get(partition) is None:
-            real(self, partition, commit)
+    def all_appended(self: Any, offsets: Any, batch_offset: int) -> None:
+        older = dict(self.committed)
+        real(self, offsets, batch_offset)
+        self.committed.update(older)
 
-    patch.setattr(GroupOffsets, "_take", take)
+    patch.setattr(GroupOffsets, "all_appended", all_appended)
+
+
+@mutation(Invariant.KEPT_DECISIONS)
+def a_commit_is_taken_for_any_other_of_its_size(patch: Patch) -> None:
+    def offsets_in(self: Any, request: Any) -> Any:
+        return self._unpack(request.frame)[1::2] if request.size == self._size else None
+
+    patch.setattr(Decision, "offsets_in", offsets_in)
 
 
 @mutation(Invariant.COMMIT_FENCING)

@@ -256,7 +256,7 @@ def test_a_request_quota_throttles_only_its_client(tmp_path):
 
 
 def rows(parsed):
-    committer, retention_ms, topics, _ = parsed
+    committer, retention_ms, topics, *_ = parsed
     return committer, retention_ms, [(name, list(zip(*columns, strict=False))) for name, *columns in topics]
 
 

@@ -1,0 +1,88 @@
+"""What was decided about a connection's last commit, kept for the next one, which mostly has only other offsets.
+
+A decision holds what follows from the request's bytes, the metadata and the number of partitions of the offsets topic.
+Nothing about the sender is kept: every commit is authorized, and checked against its group under the group's lock.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from odradek.broker.groups.offsets.commits import Offsets
+from odradek.broker.groups.records._commit_series import CommitSeries
+from odradek.broker.requests._offset_commit.responses import Reply
+from odradek.broker.requests._offset_commit.wire import ParsedCommit, layout_of
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.security.authorization import Authorizer, Operation, ResourceType
+from odradek.network.server.connection_info import ConnectionInfo
+from odradek.network.server.request import Request
+
+MAX_KEPT_BYTES: Final = 16 << 20
+"""Of all decisions, by an estimate. No further one is kept."""
+_MAX_OFFERED_BYTES: Final = 32 * MAX_KEPT_BYTES
+"""With those that were not kept. Then all are forgotten, so that closed connections give way."""
+_DECISION_BYTES, _OFFSET_BYTES = 1500, 600
+
+
+class Decision:
+    """An admitted commit without its offsets; immutable. `partition` is that of the offsets topic."""
+
+    __slots__ = ("_constants", "_size", "_unpack", "_version", "committer", "cost", "partition", "reply", "series")
+
+    def __init__(self, request: Request, parsed: ParsedCommit, partition: int, offsets: Offsets, reply: Reply) -> None:
+        self.committer, self.partition, self.reply = parsed.committer, partition, reply
+        self.series = CommitSeries(offsets)
+        self._size, self._version = request.size, request.header.api_version
+        self._unpack = layout_of(parsed, request.body_offset).unpack
+        self._constants = self._unpack(parsed.frame)[::2]
+        # Each record repeats the group id and its topic's name.
+        names = len(parsed.committer.group_id.encode()) + max(map(len, self.series.topics))
+        self.cost = _DECISION_BYTES + 4 * request.size + len(offsets) * (_OFFSET_BYTES + names)
+
+    def offsets_in(self, request: Request) -> Sequence[int] | None:
+        """None if the request differs in more than its offsets."""
+        if request.size != self._size or request.header.api_version != self._version:
+            return None
+        fields = self._unpack(request.frame)
+        return fields[1::2] if fields[::2] == self._constants else None
+
+    def is_allowed(self, request: Request, authorizer: Authorizer) -> bool:
+        connection = request.connection
+        connection.api_key = request.header.api_key
+        may_read = partial(authorizer.authorize, connection, Operation.READ)
+        return may_read(ResourceType.GROUP, self.committer.group_id) and all(
+            may_read(ResourceType.TOPIC, topic) for topic in self.series.topics
+        )
+
+
+class Decisions:
+    """The decisions for one state of the metadata. Lock-free: a connection has one request at a time, and threads that
+    add at once may miscount until all is forgotten."""
+
+    __slots__ = ("_broker", "_cost", "by_connection", "partitions", "snapshot")
+
+    def __init__(self, broker: BrokerContext) -> None:
+        self._broker = broker
+        self._cost = 0
+        self.snapshot = broker.metadata_cache.snapshot
+        self.partitions = broker.group_coordinator.owned.partitions
+        self.by_connection: dict[ConnectionInfo, Decision] = {}
+
+    def current(self) -> Decisions:
+        """These decisions, or none if anything that they rest on has changed."""
+        broker = self._broker
+        if (
+            self.snapshot is broker.metadata_cache.snapshot
+            and self.partitions == broker.group_coordinator.owned.partitions
+            and self._cost <= _MAX_OFFERED_BYTES
+        ):
+            return self
+        return Decisions(broker)
+
+    def keep(self, connection: ConnectionInfo, decision: Decision) -> None:
+        last = self.by_connection.pop(connection, None)
+        self._cost += decision.cost - (0 if last is None else last.cost)
+        if self._cost <= MAX_KEPT_BYTES:
+            self.by_connection[connection] = decision
