@@ -1,4 +1,4 @@
-"""The log of a partition that this broker leads, as a share partition reads it: by batch headers and checksums."""
+"""The log of a partition that this broker leads, as a share partition reads it: by batch headers."""
 
 from __future__ import annotations
 
@@ -13,13 +13,12 @@ from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication._leader.cold_reads import ColdRead
 from odradek.broker.replication._replica.remote_tier import AwaitedRead, StoreNeededError, remote_tier_of
 from odradek.broker.replication.partition import NO_EPOCH, Partition
-from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData
+from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.files.handles import pread_fully
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition._damage import suspect
-from odradek.log.partition._read_checks import check_checksums
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
 from odradek.log.records.batch import (
@@ -36,7 +35,9 @@ from odradek.timer.clock import Clock
 
 _CHUNK_BYTES = 8192
 """Read at a time: many headers of small batches, and little of the records of a large one."""
-_AHEAD_BYTES = 1 << 20
+_READ_BYTES = 1 << 20
+"""Of a first attempt. A fetch may allow far more bytes than its records have, and all that is read is checked."""
+_NOTHING_AHEAD = -1, 0
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 _FETCH_VERSION = 12
 _PARAMS = {
@@ -88,8 +89,8 @@ class LogSource:
         self._partition = partition
         self._clock = clock
         self._reported: ApiError | None = None
-        self._ahead, self._is_reading_ahead = range(0), False
-        """The offsets that were last read into the page cache. Lock-free: one reader at a time sets both."""
+        self._ahead, self._is_reading_ahead = _NOTHING_AHEAD, False
+        """The offset and size of the read that has just been prepared. Lock-free: one reader at a time sets both."""
         self._search: tuple[OffsetReset, list[int | Exception]] | None = None
         """A search of the remote store; the list gets its result."""
 
@@ -104,18 +105,30 @@ class LogSource:
             return _new(Bounds, (partition.leader_epoch, log.log_start_offset, end))
 
     def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
-        wanted = FetchPartitionData(self._partition.topic_id, first, -1, max_bytes, NO_EPOCH)
-        try:
-            found = partition_reads.read_records(
-                self._partition, _PARAMS[committed], wanted, max_bytes, is_first, 0, False, None, self._is_old(first)
-            )
-        except ColdRead as cold:
-            if not self._is_reading_ahead:
-                self._is_reading_ahead = True
-                cold.directory.read(partial(self._read_ahead, wanted, committed))
-            return None
-        except Busy:
-            return None
+        (ahead, ahead_size), self._ahead = self._ahead, _NOTHING_AHEAD
+        size = min(max_bytes, _READ_BYTES)
+        while True:
+            wanted = FetchPartitionData(self._partition.topic_id, first, -1, size, NO_EPOCH)
+            defers = first != ahead or size > ahead_size
+            try:
+                found = partition_reads.read_records(
+                    self._partition, _PARAMS[committed], wanted, size, is_first, 0, False, None, defers
+                )
+            except ColdRead as cold:
+                if not self._is_reading_ahead:
+                    self._is_reading_ahead = True
+                    cold.directory.read(partial(self._read_ahead, wanted, committed))
+                return None
+            except Busy:
+                return None
+            may_be_cut = found.size >= size or not (found.size or is_first)
+            span = self._span_of(found, first, last)
+            if size == max_bytes or not may_be_cut or (span is not None and span.last_offset >= last):
+                return span
+            size = min(max_bytes, 8 * size)
+
+    def _span_of(self, found: LogReadResult, first: int, last: int) -> Span | None:
+        """Releases `found`."""
         if type(found) is AwaitedRead:
             found.request()
             if found.failure is not None and found.failure is not self._reported:
@@ -123,10 +136,7 @@ class LogSource:
                 raise ApiError(found.failure.code, found.failure.message)
             return None
         try:
-            span = span_of(found.records, first, last, found.aborted_transactions or ()) if found.size else None
-            if span is not None and isinstance(found.records, LogFileRange):
-                _verify(found.records, first, span)
-            return span
+            return span_of(found.records, first, last, found.aborted_transactions or ()) if found.size else None
         except CorruptRecordError:
             if (log := self._partition.log) is not None and found.fetch_offset_metadata is not None:
                 suspect(log, found.fetch_offset_metadata.segment_base_offset)
@@ -134,26 +144,14 @@ class LogSource:
         finally:
             found.release()
 
-    def _is_old(self, offset: int) -> bool:
-        """Whether it may have left the page cache. A log of one small segment is not worth a wait."""
-        log = self._partition.log
-        if log is None or offset in self._ahead:
-            return False
-        return offset < (active := log.active_segment).base_offset or active.size > _AHEAD_BYTES
-
     def _read_ahead(self, wanted: FetchPartitionData, committed: bool) -> None:
         """On a reader thread, without the share partition's lock. The read that follows meets any error again."""
-        partition, first = self._partition, wanted.fetch_offset
-        last, size = first, max(wanted.max_bytes, _AHEAD_BYTES)
+        partition, size = self._partition, wanted.max_bytes + _READ_BYTES
         with suppress(Exception):
-            found = partition_reads.read_records(
+            partition_reads.read_records(
                 partition, _PARAMS[committed], wanted, size, True, 0, False, None, True
-            )
-            try:
-                last = max(batch.last_offset for batch in _headers(found.records, first)) if found.size else first
-            finally:
-                found.release()
-        self._ahead, self._is_reading_ahead = range(first, last + 1), False
+            ).release()
+        self._ahead, self._is_reading_ahead = (wanted.fetch_offset, wanted.max_bytes), False
         partition.environment.delayed.check_all(partition.topic_partition)
 
     def reset_offset(self, reset: OffsetReset) -> int:
@@ -215,15 +213,6 @@ def span_of(records: LogFileRange | MemoryRange, first: int, last: int, aborted:
     if following == first:
         return None
     return _new(Span, (records.slice(size) if size else None, following - 1, skipped))
-
-
-def _verify(records: LogFileRange, first: int, span: Span) -> None:
-    """A record that is skipped, or that its consumer rejects as corrupt, is never delivered again."""
-    if span.records is not None and not span.skipped:
-        size = span.records.size
-    else:
-        size = next(each.end_position for each in _headers(records, first) if each.last_offset >= span.last_offset)
-    check_checksums(records, size)
 
 
 def _skip(skipped: list[tuple[int, int]], first: int, last: int) -> None:

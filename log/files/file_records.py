@@ -16,11 +16,11 @@ from typing import NamedTuple
 
 from odradek.log._disk import full_sync, watched
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files._order import FIELDS, check_batches
 from odradek.log.files._read_errors import read_at
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
-from odradek.log.records._summary import follow
 from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 
@@ -29,13 +29,10 @@ HEADER_TO_MAGIC = 17
 MIN_RECORD_SIZE = 14
 MAX_FILE_SIZE = 0x7FFFFFFF
 _SCAN_BYTES = 8192
-_ORDER_BYTES = 1 << 18
 _READ_BYTES = 1 << 20
 
 _OFFSET_AND_SIZE = Struct(">qi")
 _INT = Struct(">i")
-_UNCHECKED_FIELDS = Struct(">qiiB6xi")
-"""Base offset, length, leader epoch and magic, which no checksum covers; and the last offset delta."""
 
 
 class BatchPosition(NamedTuple):
@@ -163,7 +160,7 @@ class FileRecords(MovableFile):
         position = start
         head, delta = _OFFSET_AND_SIZE.unpack_from, _INT.unpack_from
         while end - position > HEADER_TO_MAGIC:
-            chunk = read_at(fd, min(_SCAN_BYTES, end - position), position, _UNCHECKED_FIELDS.size)
+            chunk = read_at(fd, min(_SCAN_BYTES, end - position), position, FIELDS.size)
             at, limit = 0, len(chunk) - 27
             if limit < 0:
                 break
@@ -197,7 +194,7 @@ class FileRecords(MovableFile):
         while end - position > HEADER_TO_MAGIC:
             at = position - chunk_start
             if at + 27 > len(chunk):
-                chunk = read_at(file.fd, min(scan_bytes, end - position), position, _UNCHECKED_FIELDS.size)
+                chunk = read_at(file.fd, min(scan_bytes, end - position), position, FIELDS.size)
                 chunk_start, at = position, 0
                 if len(chunk) <= HEADER_TO_MAGIC:
                     return
@@ -230,37 +227,8 @@ class FileRecords(MovableFile):
         ends early at a batch that reaches the offset `stop`. Returns where it ended, and whether offsets were missing
         after the first batch. Raises `CorruptRecordError`.
         """
-        file = self.open()
-        fd = file.fd
-        position, chunk_start, chunk, size = start, start, b"", 0
-        header, lowest, highest = _UNCHECKED_FIELDS.size, offsets.start, offsets.stop
-        following, current, has_gap, fields = -1, -1, False, _UNCHECKED_FIELDS.unpack_from
-        while position < end and following < stop:
-            at = position - chunk_start
-            if at + header > len(chunk):
-                left = until - position if until > position else 0
-                wanted = min(_ORDER_BYTES, left + header) if 0 < size <= _SCAN_BYTES or left <= _SCAN_BYTES else header
-                chunk = read_at(fd, wanted, position, header)
-                chunk, chunk_start, at = chunk.ljust(header, b"\0"), position, 0  # the smallest message is shorter
-            offset, length, epoch, magic, delta = fields(chunk, at)
-            size, last = length + LOG_OVERHEAD, offset + delta if magic == 2 else offset
-            is_in_order = following <= offset <= last and lowest <= last < highest
-            if length < MIN_RECORD_SIZE or position + size > end or magic > 2 or not is_in_order:
-                raise CorruptRecordError(f"{self.path} is damaged at position {position}")
-            if magic == 2 and epoch != current and epoch_at is not None:
-                if epoch_at(offset) not in (None, epoch) and epoch != -1:
-                    raise CorruptRecordError(f"{self.path} has the wrong leader epoch at position {position}")
-                current = epoch
-            if offset != following and position != start:
-                has_gap = True
-            if position >= until or last >= stop:
-                return position, has_gap
-            position, following = position + size, last + 1
-            if follow is not None and size <= _SCAN_BYTES and magic == 2:
-                limit = min(until, end) - chunk_start
-                at, following = follow(chunk, at + size, limit, following, min(stop, highest), epoch)
-                position = chunk_start + at
-        return position, has_gap or following < min(stop, offsets.stop)
+        walked = check_batches(self.open(), range(start, end), offsets, stop, epoch_at, until, checksums=False)
+        return walked.position, walked.has_gap
 
     def batches(
         self, start: int = 0, end: int | None = None, *, read_bytes: int = _READ_BYTES

@@ -18,6 +18,7 @@ from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files._batch_scan import Intact, intact_in
+from odradek.log.files._checked import CheckedRanges
 from odradek.log.files._read_errors import read_at
 from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.file_range import LogFileRange
@@ -82,6 +83,7 @@ class LogSegment:
         "base_offset",
         "broken",
         "bytes_since_last_index_entry",
+        "checked",
         "config",
         "created_ms",
         "has_odd_epochs",
@@ -113,6 +115,7 @@ class LogSegment:
         """Set under the log's `files_lock`; the segment must not be sealed again."""
         self.broken: Sequence[range] = ()
         """The positions of the damage that the last check found."""
+        self.checked = CheckedRanges()
         self.has_odd_epochs = False
         """Whether its batches are intact, and their leader epochs fit no order."""
         self._suffix = suffix
@@ -437,6 +440,7 @@ class LogSegment:
         self.time_index.grow_to_maximum()
         self._recent, self._window = None, _CLOSED
         cut = self.records.truncate(position) if position < self.size else 0
+        self.checked = CheckedRanges()
         self.broken = [each for each in self.broken if each.start < self.size]
         if self.records.size == 0:
             self._rolling_timestamp = self._first_write_ms = None
@@ -497,7 +501,7 @@ class LogSegment:
         self.records.reopen()
         self.offset_index.reopen()
         self.time_index.reopen()
-        self._recent = None
+        self._recent, self.checked = None, CheckedRanges()
 
     def replace_indexes(self, contents: Mapping[str, bytes]) -> None:
         """Give indexes of a closed segment, named by their suffixes, a new content. Each is replaced atomically.

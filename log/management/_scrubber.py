@@ -21,6 +21,7 @@ from typing import NamedTuple
 from odradek.log._disk import watched
 from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import Intact
+from odradek.log.files._page_cache import is_cached
 from odradek.log.files._read_errors import Spread
 from odradek.log.files.checkpoint import _checked_text, _read_checked, replace_file
 from odradek.log.management.log_table import LogTable
@@ -297,14 +298,11 @@ class Scrubber:
 
 def read_sparing_cache(fd: int, size: int, position: int) -> bytes:
     """`os.pread` that leaves the page cache as it was: what it had to read from the disk is dropped again."""
-    if not all(hasattr(os, name) for name in ("posix_fadvise", "preadv", "RWF_NOWAIT")):  # macOS; conda-forge's Python
+    if not hasattr(os, "posix_fadvise"):  # macOS
         return watched(os.pread, fd, size, position)
     # No readahead, which would pass for somebody else's pages.
     watched(os.posix_fadvise, fd, 0, 0, os.POSIX_FADV_RANDOM)
-    try:
-        was_cached = watched(os.preadv, fd, [bytearray(1)], position + size - 1, os.RWF_NOWAIT) > 0
-    except OSError as error:
-        was_cached = not isinstance(error, BlockingIOError)  # some file systems cannot tell
+    was_cached = is_cached(fd, position + size - 1, 1)
     data = watched(os.pread, fd, size, position)
     if not was_cached:
         start = position - position % mmap.PAGESIZE  # only whole pages are dropped

@@ -2,87 +2,154 @@
 
 | The bytes | Check |
 |---|---|
-| Were appended in the last two seconds, so they have not come from the disk | None |
-| Are older | The header fields that the reader's checksum does not cover |
-| Are asked for again, as by a consumer or follower that has rejected them | The checksums too; less often once passed |
+| Were appended since another read of the log, in the last two seconds | None |
+| Were appended or verified in the last 20 seconds (`files/_checked.py`) | That they are still in the page cache |
+| Are asked for again, as by a reader that has rejected them; once in five seconds for each log | All |
+| Any others | All: the checksums, and the header fields that these do not cover |
 """
 
 from __future__ import annotations
 
+from functools import partial
+from typing import Final
+
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files._batch_scan import EpochAt
-from odradek.log.files.file_range import LogFileRange
-from odradek.log.files.handles import pread_fully
-from odradek.log.files.segment import LogSegment
-from odradek.log.records.old_formats import iter_entries
+from odradek.log.files._checked import VALID_NS, Checked, CheckedRanges
+from odradek.log.files._order import check_batches
+from odradek.log.files._page_cache import is_cached
+from odradek.log.files.segment import LogSegment, SegmentRead
 
-_MARK_MS = 1_000
-_REPEAT_MS = 200
-_PASSED_MS = 5_000
-_REMEMBERED_READS = 32
-_REPEATED_BYTES = 1 << 22
+_SECOND_NS: Final = 1_000_000_000
+_REPEAT_NS: Final = _SECOND_NS // 5
+_RECHECK_NS: Final = 5 * _SECOND_NS
+_REMEMBERED_READS: Final = 32
+_SEARCHED_BYTES: Final = 16 << 10
+_LARGE_BYTES: Final = 8 << 20
+
+
+class WouldWait(Exception):
+    """The records have to be checked first, which may wait for the disk."""
 
 
 class RecentReads:
     """Of one log. Lock-free: a lost update means one check more or one check later."""
 
-    __slots__ = ("_due", "_mark")
+    __slots__ = ("_due", "_repeat", "_tail")
 
-    def __init__(self, now_ms: int, end_offset: int) -> None:
-        self._mark = now_ms, end_offset
-        """The offsets from this one on were appended after this time."""
+    def __init__(self) -> None:
+        self._tail = 0, 0
+        """Until this time, the records from this offset on are less than two seconds old."""
         self._due: dict[int, int] = {}
         """From when on a read at an offset counts as repeated."""
+        self._repeat = -_RECHECK_NS, -1
+        """When the last repeat was accepted; and its offset, until a reader has begun to check it."""
 
-    def is_fresh(self, offset: int, end_offset: int, now_ms: int) -> bool:
-        marked_ms, marked_offset = self._mark
-        if now_ms - marked_ms > _MARK_MS:
-            self._mark = now_ms, end_offset
-        return offset >= marked_offset and now_ms - marked_ms <= 2 * _MARK_MS
+    def is_fresh(self, offset: int, end_offset: int, now_ns: int) -> bool:
+        until_ns, first = self._tail
+        if now_ns > until_ns - _SECOND_NS:
+            self._tail = now_ns + 2 * _SECOND_NS, end_offset
+        return offset >= first and now_ns < until_ns
 
-    def is_repeated(self, offset: int, now_ms: int) -> bool:
-        """A reader that advances replaces its last offset, so that it does not push out one that is stuck."""
+    def is_repeated(self, offset: int, now_ns: int, may_wait: bool) -> bool:
+        """A reader that advances replaces its last offset, so that it does not push out one that is stuck.
+
+        If no thread takes up a repeat within a second, reads go on without the check.
+        """
         due = self._due
         if offset not in due:
-            due.pop(max((each for each in list(due) if each < offset), default=-1), None)
+            due.pop(max([each for each in list(due) if each < offset], default=-1), None)
             if len(due) >= _REMEMBERED_READS:
                 due.clear()
-        return now_ms >= due.setdefault(offset, now_ms + _REPEAT_MS)
-
-    def passed(self, offset: int, now_ms: int) -> None:
-        """The checksums were right, so those who ask again are other readers."""
-        self._due[offset] = now_ms + _PASSED_MS
-
-
-def checked_size(
-    segment: LogSegment, records: LogFileRange, start: int, stop: int, end: tuple[int, int], epoch_at: EpochAt | None
-) -> int:
-    """How many bytes of a range, which was read at the offset `start`, lie below the offset `stop`.
-
-    `end` is the segment's size and the offset after it. Raises `CorruptRecordError` unless the batches are in order.
-    """
-    size, end_offset = end
-    first, until = records.position, records.position + records.size
-    size = min(size, segment.intact_around(first).stop if segment.broken else segment.records.size)
-    epochs = None if segment.has_odd_epochs else epoch_at
-    position, has_gap = segment.records.check_order(first, until, size, range(start, end_offset), stop, epochs)
-    if has_gap:  # or the first batch's offset is too low, which only the one before it shows
-        segment.check_around(start, first)
-    return min(position, until) - first
+        if now_ns >= max(due.setdefault(offset, now_ns + _REPEAT_NS), self._repeat[0] + _RECHECK_NS):
+            self._repeat = now_ns, offset
+        accepted_ns, repeated = self._repeat
+        if repeated != offset or now_ns > accepted_ns + _SECOND_NS:
+            return False
+        if may_wait:
+            self._repeat = accepted_ns, -1
+        return True
 
 
-def check_repeated(segment: LogSegment, records: LogFileRange) -> None:
-    """Also shortens a large range to what it has checked: the reader may have failed anywhere in it."""
-    first = segment.records.batch_at(records.position)
-    records.size = min(records.size, max(_REPEATED_BYTES, first.size if first else 0))
-    check_checksums(records, records.size)
+class CheckedRead:
+    """One read of a segment, whose batches lie before the position and the offset of `end`."""
 
+    __slots__ = ("_end", "_epoch_at", "_known", "_now_ns", "_offset", "_ranges", "_segment", "_stop")
 
-def check_checksums(records: LogFileRange, size: int = _REPEATED_BYTES) -> None:
-    """Of the whole batches in the first `size` bytes. Raises `CorruptRecordError` and `OSError`."""
-    try:
-        data = pread_fully(records.fd, min(size, records.size), records.position)
-    except EOFError as error:
-        raise CorruptRecordError(str(error)) from None
-    for batch in iter_entries(data):
-        batch.ensure_valid()
+    def __init__(
+        self, segment: LogSegment, offset: int, end: tuple[int, int], stop: int, epoch_at: EpochAt | None, now_ns: int
+    ) -> None:
+        """`stop` is the offset where known damage begins."""
+        self._segment, self._offset, self._end, self._stop, self._now_ns = segment, offset, end, stop, now_ns
+        self._epoch_at = None if segment.has_odd_epochs else epoch_at
+        self._ranges = segment.checked
+        self._known: Checked | None = None
+
+    def run(
+        self, max_size: int, max_position: int, min_one_message: bool, *, is_repeated: bool, may_wait: bool
+    ) -> SegmentRead | None:
+        """`LogSegment.read`, but not beyond `stop`. Raises `CorruptRecordError`, and `WouldWait` unless it may."""
+        if is_repeated or self._stop < self._end[1]:
+            self._ranges = CheckedRanges()  # it neither uses nor displaces the ranges of other readers
+        segment = self._segment
+        known = self._known = self._ranges.around(self._offset, self._now_ns)
+        probed = 0
+        if known is not None and self._offset in known.offsets:  # before the search, which loads evicted pages
+            start = segment.offset_index.lookup(self._offset).position
+            probed = max(start, known.positions.start) + _SEARCHED_BYTES + max_size
+            self._probe(start, probed)
+        if not (may_wait or (probed and self._known)):
+            raise WouldWait
+        found = segment.read(self._offset, max_size, max_position, min_one_message=min_one_message)
+        if found is None or not found.records.size:
+            return found
+        positions = range(found.position, found.position + found.records.size)
+        if 0 < probed < positions.stop:
+            self._probe(probed, positions.stop)
+        while missing := self._unchecked(positions):
+            if not may_wait:
+                raise WouldWait
+            if not self._ranges.wait_for_check(missing.start, segment.path):
+                found.records.size = self._verify(missing) - positions.start
+                break
+            self._known = self._ranges.around(self._offset, self._now_ns)
+        return found
+
+    def _probe(self, start: int, stop: int) -> None:
+        """After one eviction, any page of the segment may have been loaded from the disk again."""
+        if (known := self._known) is not None:
+            start, stop = max(start, known.positions.start), min(stop, known.reach, self._end[0])
+            file = self._segment.records.open()
+            if not is_cached(file.fd, start, stop - start):
+                self._ranges = self._segment.checked = CheckedRanges()
+                self._known = None
+
+    def _unchecked(self, positions: range) -> range:
+        known = self._known
+        if known is None or not known.positions.start <= positions.start <= known.positions.stop:
+            self._known = None
+            return positions
+        return range(known.positions.stop, positions.stop) if positions.stop > known.reach else range(0)
+
+    def _verify(self, positions: range) -> int:
+        """Check them, as a continuation of the known range if there is one. Returns where they end below `stop`."""
+        segment, start, (size, end_offset) = self._segment, positions.start, self._end
+        known = self._known or Checked(
+            range(self._offset, self._offset), range(start, start), 0, self._now_ns + VALID_NS
+        )
+        size = min(size, segment.intact_around(start).stop if segment.broken else segment.size)
+        offsets = range(known.offsets.stop, end_offset)
+        check = partial(check_batches, segment.records.open(), range(start, size), offsets, self._stop, self._epoch_at)
+        with self._ranges.running(positions):
+            if len(positions) > _LARGE_BYTES:  # a damaged length must not make it read a gigabyte into memory
+                check(start + 1, checksums=False)
+            walked = check(positions.stop, checksums=True)
+            if walked.has_gap:  # or the first batch's offset is too low, which only the one before it shows
+                segment.check_around(offsets.start, start)
+            if (until := min(walked.position, positions.stop)) == start:
+                raise CorruptRecordError(f"{segment.path} is damaged at offset {self._stop}")
+            if whole := range(known.positions.start, walked.whole_position):
+                self._ranges.add(
+                    Checked(range(known.offsets.start, walked.whole_offset), whole, until, known.expires_ns)
+                )
+        return until

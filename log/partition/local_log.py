@@ -20,9 +20,9 @@ from odradek.log.background import BackgroundWrites
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError, OffsetOutOfRangeError
 from odradek.log.files._batch_scan import EpochAt
+from odradek.log.files._checked import CheckedRanges
 from odradek.log.files._seals import unseal
 from odradek.log.files.checkpoint import fsync_directory
-from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.offset_index import OffsetPosition
 from odradek.log.files.open_file_bound import DEFAULT_OPEN_FILES, OpenFileBound
@@ -30,7 +30,7 @@ from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.partition._read_checks import RecentReads, check_repeated, checked_size
+from odradek.log.partition._read_checks import CheckedRead, RecentReads
 from odradek.log.partition.fetch_data import EMPTY_RANGE, FetchDataInfo
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
@@ -200,6 +200,8 @@ class LocalLog:
     ) -> None:
         """Write to the active segment and move the log end offset behind `last_offset`. Raises `OSError`."""
         active = self.segments.active
+        if self.env.clock.monotonic_ns() >= active.checked.renew_ns:
+            active.checked.begin_writes(first_offset, active.size, self.env.clock.monotonic_ns())
         active.append(first_offset, last_offset, max_timestamp, offset_of_max_timestamp, records)
         self.end = tuple.__new__(LogOffsetMetadata, (last_offset + 1, active.base_offset, active.records.size))
 
@@ -254,10 +256,12 @@ class LocalLog:
         include_aborted: bool,
         stop: int = MAX_INT64,
         epoch_at: EpochAt | None = None,
+        may_wait: bool = True,
     ) -> FetchDataInfo:
         """Read below `limit` from `start_offset` on, within one segment, and not into the damage at offset `stop`.
 
         Raises `OffsetOutOfRangeError`, and `CorruptRecordError` for a failure of the checks in `_read_checks.py`.
+        Unless it `may_wait`, it raises `WouldWait` instead of making them.
         """
         end = self.end
         segments = self.segments
@@ -273,6 +277,11 @@ class LocalLog:
             return _nothing(self.offset_metadata(start_offset), include_aborted)
         if limit.segment_base_offset < 0:
             limit = self.offset_metadata(limit.message_offset)
+        now, reads = self.env.clock.monotonic_ns(), self._reads
+        if reads is None:
+            reads = self._reads = RecentReads()
+        is_fresh = reads.is_fresh(start_offset, end.message_offset, now) and stop == MAX_INT64
+        is_repeated = not is_fresh and reads.is_repeated(start_offset, now, may_wait)
         while segment is not None:
             base = segment.base_offset
             if base < limit.segment_base_offset:
@@ -282,9 +291,13 @@ class LocalLog:
             else:
                 break
             try:
-                found = segment.read(start_offset, max_length, max_position, min_one_message=min_one_message)
-                if found is not None and found.records.size:
-                    self._check_read(segment, found.records, start_offset, stop, end, epoch_at)
+                if is_fresh:
+                    found = segment.read(start_offset, max_length, max_position, min_one_message=min_one_message)
+                else:
+                    read = CheckedRead(segment, start_offset, self._end_of(segment, end), stop, epoch_at, now)
+                    found = read.run(
+                        max_length, max_position, min_one_message, is_repeated=is_repeated, may_wait=may_wait
+                    )
             except (CorruptRecordError, CorruptIndexError) as error:
                 raise self._suspect(segment, error) from error
             if stop != MAX_INT64 and (base >= stop or (found is None and segment.broken)):
@@ -299,38 +312,15 @@ class LocalLog:
         # Everything from start_offset on has been compacted away, or lies behind the limit.
         return _nothing(end if segment is None else LogOffsetMetadata(start_offset), include_aborted)
 
-    def is_fresh(self, offset: int) -> bool:
-        """Whether the records from `offset` on were appended so recently that they are in the page cache."""
-        reads = self._reads
-        return reads is not None and reads.is_fresh(offset, self.end.message_offset, self.env.clock.monotonic_ms())
-
-    def _check_read(
-        self,
-        segment: LogSegment,
-        records: LogFileRange,
-        offset: int,
-        stop: int,
-        end: LogOffsetMetadata,
-        epoch_at: EpochAt | None,
-    ) -> None:
-        """Shortens `records` where they reach `stop`."""
-        now, reads = self.env.clock.monotonic_ms(), self._reads
-        if reads is None:
-            reads = self._reads = RecentReads(now, end.message_offset)
-        if reads.is_fresh(offset, end.message_offset, now) and stop == MAX_INT64:
-            return
-        bounds = end.relative_position, end.message_offset
-        if segment.base_offset != end.segment_base_offset:
-            following = self.segments.higher(segment.base_offset)
-            bounds = segment.size, end.message_offset if following is None else following.base_offset
-        records.size = checked_size(segment, records, offset, stop, bounds, epoch_at)
-        if not records.size:
-            raise CorruptRecordError(f"{self.topic_partition} is damaged at offset {stop}")
-        if reads.is_repeated(offset, now):
-            check_repeated(segment, records)
-            reads.passed(offset, now)
+    def _end_of(self, segment: LogSegment, end: LogOffsetMetadata) -> tuple[int, int]:
+        """The position and the offset after its batches, in a log that ends at `end`."""
+        if segment.base_offset == end.segment_base_offset:
+            return end.relative_position, end.message_offset
+        following = self.segments.higher(segment.base_offset)
+        return segment.size, end.message_offset if following is None else following.base_offset
 
     def _suspect(self, segment: LogSegment, error: LogError) -> CorruptRecordError:
+        segment.checked = CheckedRanges()
         self.env.on_suspicion(self.topic_partition, segment.base_offset)
         return CorruptRecordError(str(error))
 

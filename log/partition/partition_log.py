@@ -163,12 +163,13 @@ class PartitionLog(LogOffsets, LogDurability):
         max_length: int,
         isolation: FetchIsolation = FetchIsolation.LOG_END,
         min_one_message: bool = False,
+        may_wait: bool = True,
     ) -> FetchDataInfo:
         """A range of at most `max_length` bytes of one segment from the batch holding `start_offset`, to be released.
 
         The range ends at the bound that `isolation` sets. With `min_one_message` the first batch is whole whatever its
         size. Raises `OffsetOutOfRangeError` below the log start and above the log end, `OffsetMovedError` below the
-        local log start, `CorruptRecordError` at damage, and `StorageError`.
+        local log start, `CorruptRecordError` at damage, and `StorageError`. See `LocalLog.read` for `may_wait`.
         """
         if self.offline:
             raise self.offline_error()
@@ -188,6 +189,7 @@ class PartitionLog(LogOffsets, LogDurability):
                     include_aborted=committed,
                     stop=stop,
                     epoch_at=self.leader_epoch_cache.epoch_at,
+                    may_wait=may_wait,
                 )
             )
         except OffsetOutOfRangeError:

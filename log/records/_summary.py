@@ -9,9 +9,9 @@ compressed, its records. It returns a `Batch` with the `_traits` that it has fou
 batch is misframed or oversized, has an unknown codec, or has a trait of `stop`; the header's largest timestamp then
 stands for theirs. It raises what `summarize` and the budget raise. `records` is a buffer of bytes.
 
-`follow(data, at, until, offset, stop, epoch)` passes over the stored batches from position `at` on that have format 2
-and this leader epoch, continue from `offset` without a gap, and end at or before position `until` and offset `stop`. It
-returns the position and the offset after them. Only their headers need be in `data`.
+`follow(data, at, until, offset, stop, epoch)` passes over the whole stored batches from position `at` on that have
+format 2, this leader epoch and the right checksum, lie in order from `offset` on, and end at or before position `until`
+and offset `stop`. It returns the position and the offset after them. With a CRC-32C instruction it releases the GIL.
 
 `split` and `follow` are None without the module; `broker.requests._produce.wire` describes the first. All arguments are
 positional.

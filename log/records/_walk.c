@@ -519,27 +519,69 @@ static PyObject *scan(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
     return is_done ? as_batch(args[0], &found) : NULL;
 }
 
+/* The library's checksum needs the GIL for each batch, so `follow` uses the processor's instruction if there is one. */
+#if defined(__x86_64__) && !defined(NO_CRC_INSTRUCTION)
+#include <nmmintrin.h>
+#define HAS_CRC_INSTRUCTION __builtin_cpu_supports("sse4.2")
+#define CRC_TARGET __attribute__((target("sse4.2")))
+#define CRC_OF_8 _mm_crc32_u64
+#define CRC_OF_1 _mm_crc32_u8
+#elif defined(__ARM_FEATURE_CRC32) && defined(__AARCH64EL__) && !defined(NO_CRC_INSTRUCTION)
+#include <arm_acle.h>
+#define HAS_CRC_INSTRUCTION true
+#define CRC_TARGET
+#define CRC_OF_8 __crc32cd
+#define CRC_OF_1 __crc32cb
+#else
+#define HAS_CRC_INSTRUCTION false
+#define CRC_TARGET
+#define CRC_OF_8(crc, bytes) 0
+#define CRC_OF_1(crc, byte) 0
+#endif
+
+CRC_TARGET static uint32_t crc_by_instruction(const uint8_t *at, const uint8_t *end)
+{
+    uint64_t crc = UINT32_MAX, word;
+    for (; end - at >= 8; at += 8) {
+        memcpy(&word, at, 8);
+        crc = CRC_OF_8(crc, word);
+    }
+    for (; at < end; at++)
+        crc = CRC_OF_1(crc, *at);
+    return ~crc;
+}
+
 static PyObject *follow(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
 {
     long long at, until, offset, stop, epoch;
     Py_buffer data;
-    (void)module;
     if (nargs != 6)
         return PyErr_Format(PyExc_TypeError, "follow() takes 6 positional arguments but %zd were given", nargs);
     if (!as_number(args[1], &at) || !as_number(args[2], &until) || !as_number(args[3], &offset)
         || !as_number(args[4], &stop) || !as_number(args[5], &epoch) || PyObject_GetBuffer(args[0], &data, 0) < 0)
         return NULL;
-    while (0 <= at && at <= data.len - HEADER_SIZE && 0 <= offset && offset < stop) {
-        const uint8_t *start = (const uint8_t *)data.buf + at;
-        int64_t size = read_fixed(start + 8, 4) + LOG_OVERHEAD, delta = read_fixed(start + 23, 4);
-        if (read_fixed(start, 8) != offset || read_fixed(start + 12, 4) != epoch || start[16] != 2
-            || size < HEADER_SIZE || at + size > until || delta < 0 || delta >= stop - offset)
+    const bool has_instruction = HAS_CRC_INSTRUCTION;
+    until = until < 0 ? 0 : until < data.len ? until : data.len;
+    PyThreadState *thread = has_instruction && 0 <= at && until - at > 16384 ? PyEval_SaveThread() : NULL;
+    while (0 <= at && at <= until - HEADER_SIZE && 0 <= offset) {
+        uint8_t *start = (uint8_t *)data.buf + at;
+        int64_t first = read_fixed(start, 8), size = read_fixed(start + 8, 4) + LOG_OVERHEAD;
+        int64_t delta = read_fixed(start + 23, 4);
+        if (first < offset || first >= stop || delta < 0 || delta >= stop - first || size < HEADER_SIZE
+            || size > until - at || read_fixed(start + 12, 4) != epoch || start[16] != 2)
+            break;
+        Scan found = {.header.crc = read_fixed(start + 17, 4) & UINT32_MAX};
+        if (has_instruction ? crc_by_instruction(start + ATTRIBUTES_OFFSET, start + size) != found.header.crc
+                            : !compare_checksum(PyModule_GetState(module), &(Py_buffer){.buf = start, .len = size}, &found)
+                                  || found.traits)
             break;
         at += size;
-        offset += delta + 1;
+        offset = first + delta + 1;
     }
+    if (thread)
+        PyEval_RestoreThread(thread);
     PyBuffer_Release(&data);
-    return Py_BuildValue("LL", at, offset);
+    return PyErr_Occurred() ? NULL : Py_BuildValue("LL", at, offset);
 }
 
 /* The body of a Produce request. A function below that fails without an exception leaves it to the protocol codec. */

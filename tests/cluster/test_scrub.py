@@ -1,9 +1,12 @@
 """A broker finds damage in its only replica, tells its readers and its operator, and serves the rest."""
 
 import re
+from contextlib import closing
+from itertools import takewhile
 from urllib.request import urlopen
 
 import pytest
+from confluent_kafka import Consumer, TopicPartition
 
 from odradek.dev.processes import free_ports
 from odradek.log.records.old_formats import iter_entries
@@ -11,10 +14,12 @@ from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.timer.clock import SystemClock
-from tests.cluster.test_lost_data import TOPIC, produce
+from tests.cluster.test_lost_data import QUIET, TOPIC, produce
 from tests.contract.test_admin_commands import odradek
 from tests.support.cluster import HOST, Cluster
+from tests.support.platforms import linux_only
 from tests.support.polling import eventually
+from tests.support.spoiling import evict
 
 RATE = "odradek.log.scrub.bytes.per.second"
 
@@ -77,10 +82,31 @@ def test_damage_that_nobody_reads_is_found(cluster):
     assert [int(line.split()[3]) for line in found.out.splitlines()[1:]] == [first, other]
 
 
-def test_reads_find_damage_at_once(cluster):
-    first, _ = flip(cluster, 1, 5)  # the base offset, which a client cannot check
-    assert fetch(cluster, first - 1)[0] == ErrorCode.CORRUPT_MESSAGE
-    eventually(lambda: metric(cluster, "damagedranges") == 1)
-    first, _ = flip(cluster, 2, 70)  # a record, which a client rejects and asks for again
-    eventually(lambda: fetch(cluster, first)[0] == ErrorCode.CORRUPT_MESSAGE)
-    eventually(lambda: metric(cluster, "damagedranges") == 2)
+@linux_only("posix_fadvise")
+@pytest.mark.parametrize("after", ["a restart", "an eviction"])
+def test_a_consumer_that_checks_no_checksums_gets_no_damaged_record(cluster, after):
+    broker = cluster.brokers[0]
+    intact = consumed(cluster, 0)
+    assert len(intact) == 80
+    if after == "a restart":
+        broker.stop()
+    damaged = flip(cluster, 1, 5)[0], flip(cluster, 2, 70)[0]  # a base offset, which no client can check, and a record
+    if after == "a restart":
+        broker.start()
+        cluster.wait_ready()
+    else:
+        for path in broker.replica(TOPIC, 0).glob("*.log"):
+            evict(path)
+    for count, first in enumerate(damaged, 1):
+        assert consumed(cluster, first - 1).items() <= {(first - 1, intact[first - 1])}
+        eventually(lambda count=count: metric(cluster, "damagedranges") == count)
+        assert consumed(cluster, first - 1) == {first - 1: intact[first - 1]}
+
+
+def consumed(cluster, offset):
+    """What librdkafka gets with its defaults, up to the end or the first error."""
+    settings = {"bootstrap.servers": cluster.brokers[0].address, "group.id": "unused", "enable.partition.eof": True}
+    with closing(Consumer(settings | {"enable.auto.commit": False, "fetch.wait.max.ms": 10} | QUIET)) as consumer:
+        consumer.assign([TopicPartition(TOPIC, 0, offset)])
+        messages = takewhile(lambda message: not message.error(), iter(lambda: consumer.poll(30), None))
+        return {message.offset(): message.value() for message in messages}

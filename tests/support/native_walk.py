@@ -21,11 +21,11 @@ def require_compiler():
         unavailable("a C compiler and Python's headers are not installed: apt-get install gcc libc6-dev python3-dev")
 
 
-def compiled(directory):
+def compiled(directory, flags=""):
     """The module. A compiler warning is an error here."""
     target = directory / "_walk.abi3.so"
     require_compiler()
-    with mock.patch.dict(os.environ, CC="cc", CFLAGS="-Wall -Wextra -Werror"):
+    with mock.patch.dict(os.environ, CC="cc", CFLAGS=f"-Wall -Wextra -Werror {flags}"):
         failure = compile_walk(SOURCE, target)
     assert failure is None, failure
     spec = spec_from_file_location("_walk", target)

@@ -1,5 +1,10 @@
 """What a disk or an operator may do to a file, at drawn positions."""
 
+import os
+import subprocess
+
+from tests.support.prerequisites import unavailable
+
 HARMS = "flip", "zero", "truncate", "delete", "restore"
 
 
@@ -34,3 +39,12 @@ def spoil(path, harm, rng):
         file.write(after[: len(before.rstrip(b"\0"))])
         if len(after) < len(before):
             file.truncate(len(after))
+
+
+def evict(path, position=0, size=0):
+    """From the page cache, so that the next read comes from the disk. A size of 0 means the rest of the file."""
+    if subprocess.check_output(["stat", "--file-system", "--format=%T", path], text=True).strip() == "tmpfs":
+        unavailable("the temporary directory is in memory: set TMPDIR to one on a disk")
+    with path.open("rb") as file:
+        os.fsync(file.fileno())
+        os.posix_fadvise(file.fileno(), position, size, os.POSIX_FADV_DONTNEED)

@@ -8,15 +8,11 @@ from odradek.broker.replication._availability import Busy
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchParams, LogReadResult
 from odradek.log._directory import Directory
-from odradek.log._disk import read_through
 from odradek.log.partition.fetch_data import FetchDataInfo
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 
 Results = list[tuple[TopicPartition, LogReadResult]]
-
-_SEARCHED_BYTES = 8 << 10
-"""The search for a range's first batch has read so much of it."""
 
 
 class ColdRead(Exception):
@@ -66,8 +62,6 @@ def read_cold(
     partition.lock.release()
     try:
         info = log.read(offset, max_bytes, params.isolation, min_one)
-        if (records := info.records).size > _SEARCHED_BYTES:
-            log.reading(lambda: read_through(records.fd, records.position, records.size))
         return info
     finally:
         partition.lock.acquire()

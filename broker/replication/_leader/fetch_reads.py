@@ -91,12 +91,11 @@ def read_entries(
                 partition = manager.partitions.get_or_raise(tp)
             if data.topic_id != partition.topic_id and ZERO_UUID not in (data.topic_id, partition.topic_id):
                 raise ApiError(ErrorCode.INCONSISTENT_TOPIC_ID)
-            may_be_cold = defers and (is_progress or result is None or result.basis is None)  # else it has waited
             result = None if selector is None or client is None else selector.preferred_replica(partition, client, data)
             if result is None:
                 max_bytes = data.max_bytes if data.max_bytes < limit else limit
                 result = partition_reads.read_records(
-                    partition, params, data, max_bytes, min_one_message, now, is_progress, moved, may_be_cold
+                    partition, params, data, max_bytes, min_one_message, now, is_progress, moved, defers
                 )
         except ColdRead as cold:
             _check_moved(manager, moved)

@@ -22,6 +22,7 @@ from odradek.broker.replication.results import (
     LogReadResult,
 )
 from odradek.log.errors import OffsetMovedError, StorageError
+from odradek.log.partition._read_checks import WouldWait
 from odradek.log.partition.fetch_data import FetchDataInfo, FetchIsolation
 from odradek.log.partition.offset_lookup import (
     EARLIEST_LOCAL_TIMESTAMP,
@@ -61,7 +62,7 @@ def read_records(
 
     `moved` is `to_check` of `update_follower`.
     Below the local log start offset the result may be an `AwaitedRead`. Raises `ApiError` or a log error.
-    One that `defers` raises `ColdRead` unless the records are recent, as all are that a member of the ISR lacks.
+    One that `defers` raises `ColdRead` if the records have to be checked first.
     """
     _, offset, follower_start, _, leader_epoch, last_fetched_epoch = data
     isolation = params.isolation
@@ -89,10 +90,9 @@ def read_records(
                     result.aborted_transactions = []
             else:
                 size = max_bytes if max_bytes > 0 else 0
-                is_member = follower is not None and follower.broker_id in partition.isr_state.isr
-                if is_member or not defers or log.local.is_fresh(offset):
-                    info = log.read(offset, size, isolation, min_one_message)
-                else:
+                try:
+                    info = log.read(offset, size, isolation, min_one_message, not defers)
+                except WouldWait:
                     info = read_cold(partition, log, params, offset, size, min_one_message)
                     result.high_watermark, result.last_stable_offset = log.high_watermark, log.last_stable_offset
                 place = info.fetch_offset_metadata

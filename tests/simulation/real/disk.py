@@ -12,6 +12,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from odradek.log.partition import _read_checks
 from tests.simulation.real.files import Directory, File, Node
 from tests.support.platforms import path_of
 
@@ -56,6 +57,8 @@ class Disk:
         self.failing: dict[str, int] = {}
         """Directories that can be written no more, and why: ENOSPC or EIO."""
         self.lost_bytes = 0
+        self.evicted: set[str] = set()
+        """The files whose pages have left the page cache. A broker's first look shows that, and loads them."""
         self.before_call: Callable[[str], None] | None = None
         """Told the name and the path of each call before it is made."""
 
@@ -63,6 +66,13 @@ class Disk:
         self._register(self._root, self._tree)
         for name in filter(partial(hasattr, os), _CALLS):
             patch(os, name, partial(self._call, name))
+        patch(_read_checks, "is_cached", self._is_cached)
+
+    def _is_cached(self, fd: int, position: int, size: int) -> bool:
+        if not self.evicted or (path := _path_of(fd)) not in self.evicted:
+            return True
+        self.evicted.remove(path)
+        return False
 
     def _call(self, name: str, file: Any, *rest: Any, **named: Any) -> Any:
         if self.before_call is not None:

@@ -9,7 +9,6 @@ from pathlib import Path
 from random import Random
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
-from odradek.log.errors import LogError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.partition._damage import damage_of
 from odradek.log.records.record import iter_records
@@ -200,7 +199,7 @@ class Ledger(Site):
     # -- reading
 
     def read(self, tp, broker=None):
-        """As a `read_committed` consumer that checks checksums and retries; from the leader, or from `broker`."""
+        """As a `read_committed` consumer that checks no checksums, and retries; from the leader, or from `broker`."""
         found, position = {}, 0
         end = max(self.records[tp], default=-1) + 1
 
@@ -264,7 +263,8 @@ class Ledger(Site):
         return sorted(Path(self.cluster.brokers[number].directory).glob(f"*/{tp}/{pattern}"))
 
     def overwrite(self, path, content):
-        """Durably and in place, also under a running broker. None deletes the file."""
+        """Durably and in place, also under a running broker, whose page cache loses the file. None deletes it."""
+        self.cluster.disk.evicted.add(os.path.realpath(path))
         if content is None:
             os.unlink(path)
             return fsync_directory(path.parent)
@@ -304,23 +304,21 @@ class Ledger(Site):
 
 
 def _consume(answer, position, found):
-    """Returns the next position. Stops at a batch that a client would reject."""
+    """Returns the next position."""
     aborted = sorted((each.first_offset, each.producer_id) for each in answer.aborted_transactions or ())
     skipped = set()
-    try:
-        for batch in iter_batches(memoryview(bytes(answer.records or b""))):
-            batch.ensure_valid()
-            while aborted and aborted[0][0] <= batch.last_offset:
-                skipped.add(aborted.pop(0)[1])
-            if batch.is_control:
-                skipped.discard(batch.producer_id)
-            elif batch.producer_id not in skipped:
-                for each in iter_records(batch):
-                    if each.offset >= position:
-                        found[each.offset] = each.key and bytes(each.key), each.value and bytes(each.value)
-            position = max(position, batch.last_offset + 1)
-    except LogError:
-        pass
+    for batch in iter_batches(memoryview(bytes(answer.records or b""))):
+        if not batch.is_valid():
+            raise InvariantBroken(Invariant.ISOLATION, f"the batch at offset {batch.base_offset} has changed")
+        while aborted and aborted[0][0] <= batch.last_offset:
+            skipped.add(aborted.pop(0)[1])
+        if batch.is_control:
+            skipped.discard(batch.producer_id)
+        elif batch.producer_id not in skipped:
+            for each in iter_records(batch):
+                if each.offset >= position:
+                    found[each.offset] = each.key and bytes(each.key), each.value and bytes(each.value)
+        position = max(position, batch.last_offset + 1)
     return position
 
 

@@ -147,6 +147,7 @@ def test_old_records_are_read_by_the_directory_without_the_partitions_lock(broke
     broker.lead([1, 2])
     broker.append()
     broker.fetch(1)
+    monkeypatch.setattr("odradek.log.partition._read_checks.is_cached", lambda *_: False)
     began, over, read = threading.Event(), threading.Event(), type(broker.partition.log).read
 
     def slow_read(*arguments):

@@ -98,6 +98,7 @@ def test_a_batch_with_a_changed_attribute_is_neither_skipped_nor_delivered(tmp_p
     monkeypatch.setattr("odradek.broker.replication._leader.partition_reads.read_records", read_records)
     source = LogSource(SimpleNamespace(topic_id=None, log=log), harness.clock)
     assert source.read(0, 1, 1000, False, True).last_offset == 1
+    harness.clock.advance(20_000)
     with flipped(log.active_segment.path, 22, bit), pytest.raises(CorruptRecordError):
         source.read(0, 1, 1000, False, True)
-    assert suspected == [(log.topic_partition, 0)]
+    assert set(suspected) == {(log.topic_partition, 0)}

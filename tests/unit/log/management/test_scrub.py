@@ -1,7 +1,5 @@
 """Whatever happens to a file, a reader gets the right records or an error, and the damage is named exactly."""
 
-import ctypes
-import mmap
 import os
 import random
 import shutil
@@ -11,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from odradek.log.errors import CorruptRecordError, StorageError
+from odradek.log.files._page_cache import is_cached
 from odradek.log.management._scrubber import read_sparing_cache
 from odradek.log.management.manager import LogManager, LogManagerSettings
 from odradek.log.partition._damage import damage_of
@@ -27,6 +26,7 @@ from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.support.batches import build_batch
 from tests.support.platforms import linux_only
+from tests.support.spoiling import evict
 from tests.unit.log.harness import TP
 from tests.unit.log.test_cleaner import COMPACT, _clean
 
@@ -249,39 +249,18 @@ def test_the_seals_of_another_history_are_gone_after_cuts(tmp_path):
     assert broker.log.number_of_segments > 3
 
 
-def is_cached(fd, position):
-    """Unlike a read with RWF_NOWAIT, this starts no read, which a fast disk could finish before the call returns."""
-    with mmap.mmap(fd, mmap.PAGESIZE, access=mmap.ACCESS_COPY, offset=position) as page:
-        state, mincore = ctypes.c_ubyte(), ctypes.CDLL(None).mincore
-        address = ctypes.addressof(ctypes.c_char.from_buffer(page))
-        assert mincore(ctypes.c_void_p(address), ctypes.c_size_t(mmap.PAGESIZE), ctypes.byref(state)) == 0
-    return bool(state.value & 1)
-
-
-@linux_only("RWF_NOWAIT")
-def test_the_scrub_leaves_the_page_cache_as_it_was(tmp_path, monkeypatch):
-    path, preadv = Path(tmp_path / "file"), os.preadv
+@linux_only("posix_fadvise")
+def test_the_scrub_leaves_the_page_cache_as_it_was(tmp_path):
+    path = Path(tmp_path / "file")
     path.write_bytes(data := os.urandom(1 << 20))
-
-    def with_a_slow_disk(fd, buffers, position, flags):
-        was_cached, count = is_cached(fd, position - position % mmap.PAGESIZE), preadv(fd, buffers, position, flags)
-        if flags & os.RWF_NOWAIT and not was_cached:
-            raise BlockingIOError
-        return count
-
     with path.open("rb") as file:
         fd = file.fileno()
         os.fsync(fd)
-        try:
-            preadv(fd, [bytearray(1)], 0, os.RWF_NOWAIT)
-        except (AttributeError, OSError):
-            pytest.skip("this Python or file system does not tell what is cached")
-        monkeypatch.setattr(os, "preadv", with_a_slow_disk)
         assert read_sparing_cache(fd, 1 << 19, 0) == data[: 1 << 19]
-        assert is_cached(fd, 1 << 18)
-        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+        assert is_cached(fd, 1 << 18, 1)
+        evict(path)
         assert read_sparing_cache(fd, 1 << 19, 0) == data[: 1 << 19]
-        assert not is_cached(fd, 1 << 18)
+        assert not is_cached(fd, 1 << 18, 1)
 
 
 def test_recorded_damage_outlasts_the_seal_that_showed_it(tmp_path):

@@ -9,7 +9,7 @@ import pytest
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import DecompressionError, LogError
-from odradek.log.files import file_records
+from odradek.log.files import _order
 from odradek.log.files.file_records import FileRecords
 from odradek.log.records import _python_scan, _traits
 from odradek.log.records._append_types import TRAITS, AppendOrigin
@@ -37,6 +37,11 @@ CONFIGS = [
 @pytest.fixture(scope="module")
 def module(tmp_path_factory):
     return compiled(tmp_path_factory.mktemp("scan"))
+
+
+@pytest.fixture(scope="module")
+def portable(tmp_path_factory):
+    return compiled(tmp_path_factory.mktemp("portable"), "-DNO_CRC_INSTRUCTION")
 
 
 @pytest.fixture
@@ -91,7 +96,7 @@ def test_no_rule_changes_or_refuses_a_batch_that_does_not_concern_its_topic(nati
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_stored_headers_are_judged_alike_with_and_without_the_module(module, tmp_path, monkeypatch, seed):
+def test_stored_batches_are_judged_alike_with_and_without_the_module(module, portable, tmp_path, monkeypatch, seed):
     rng, starts, offset, intact = random.Random(seed), [0], 0, bytearray()
     for number in range(400):
         count = rng.randint(1, 3)
@@ -103,18 +108,19 @@ def test_stored_headers_are_judged_alike_with_and_without_the_module(module, tmp
     verdicts = Counter()
     for _ in range(150):
         data = bytearray(intact)
-        data[rng.choice(starts[:-1]) + rng.randrange(27)] ^= 1 << rng.randrange(8)
+        data[rng.choice(starts[:-1]) + rng.randrange(64)] ^= 1 << rng.randrange(8)
         (tmp_path / "0.log").write_bytes(data)
         file, start, found = FileRecords(str(tmp_path / "0.log")), rng.choice(starts[:-1]), []
-        bounds = rng.randint(start, len(data)), len(data), range(offset), rng.choice((2**63 - 1, rng.randrange(offset)))
-        for follow in (module.follow, None):
-            monkeypatch.setattr(file_records, "follow", follow)
+        bounds = range(start, len(data)), range(offset), rng.choice((2**63 - 1, rng.randrange(offset)))
+        bounds += (lambda at: 0 if at < 250 else None), rng.randint(start, len(data))
+        for follow in (module.follow, portable.follow, None):
+            monkeypatch.setattr(_order, "follow", follow)
             try:
-                found.append(file.check_order(start, *bounds, lambda at: 0 if at < 250 else None))
+                found.append(tuple(_order.check_batches(file.open(), *bounds, checksums=True)._replace(has_gap=None)))
             except LogError as error:
                 found.append(str(error))
         file.close()
-        assert found[0] == found[1]
+        assert found[0] == found[1] == found[2]
         verdicts[type(found[0])] += 1
     assert min(verdicts[str], verdicts[tuple]) > 5
 
