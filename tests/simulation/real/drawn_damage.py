@@ -27,6 +27,7 @@ def play(seed, directory, note=lambda line: None):
     """Returns how often each kind of file has met each harm. Raises `InvariantBroken`."""
     done = Counter()
     with ledger(seed, directory) as site:
+        site.checks_crcs = False
         site.begin()
         site.write(6)
         older = _contents(site)

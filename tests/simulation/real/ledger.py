@@ -107,6 +107,8 @@ class Ledger(Site):
         self.writers = [Writer(cluster, name) for name in ("first", "second")]
         self.records = {EVENTS: {}, TABLE: {}}
         self.offsets, self.count = {}, 0
+        self.checks_crcs = True
+        """A script may change a record just after its append, when the broker sends it unchecked."""
 
     def begin(self, replicas=BROKERS, **events_config):
         self.start(*BROKERS)
@@ -199,7 +201,7 @@ class Ledger(Site):
     # -- reading
 
     def read(self, tp, broker=None):
-        """As a `read_committed` consumer that checks no checksums, and retries; from the leader, or from `broker`."""
+        """As a `read_committed` consumer that retries; from the leader, or from `broker`."""
         found, position = {}, 0
         end = max(self.records[tp], default=-1) + 1
 
@@ -208,7 +210,7 @@ class Ledger(Site):
             while position < end:
                 request = fetch_request(tp.topic, 0, -1, position, self.rng.choice((200, 9_000, 9_000)), 1)
                 answer = client.ask(broker or client.leader(*tp), request, 11).responses[0].partitions[0]
-                following = position if answer.error_code else _consume(answer, position, found)
+                following = position if answer.error_code else _consume(answer, position, found, self.checks_crcs)
                 if following == position:
                     return None
                 position = following
@@ -303,12 +305,14 @@ class Ledger(Site):
         self.run(attempt)
 
 
-def _consume(answer, position, found):
-    """Returns the next position."""
+def _consume(answer, position, found, checks_crcs):
+    """Returns the next position. Stops at a batch that the consumer rejects."""
     aborted = sorted((each.first_offset, each.producer_id) for each in answer.aborted_transactions or ())
     skipped = set()
     for batch in iter_batches(memoryview(bytes(answer.records or b""))):
         if not batch.is_valid():
+            if checks_crcs:
+                break
             raise InvariantBroken(Invariant.ISOLATION, f"the batch at offset {batch.base_offset} has changed")
         while aborted and aborted[0][0] <= batch.last_offset:
             skipped.add(aborted.pop(0)[1])
