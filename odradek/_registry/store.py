@@ -191,7 +191,7 @@ class Store:
     async def _read(self) -> None:
         records, position = await _on(self._reading, self._topic.poll)
         for each in records:
-            self.state.apply(each.offset, each.key, each.value)
+            self.state.apply(*each)
         if position != self._position:
             self._position = position
             self._wake()

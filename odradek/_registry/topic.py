@@ -3,23 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from odradek.client._configs import TOPIC_RESOURCE, describe_configs
 from odradek.client._fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
 from odradek.client._offsets import EARLIEST, LATEST, find_offsets
 from odradek.client._routing import is_retriable
 from odradek.client._topics import NOT_YET, create_topic, described_topics
-from odradek.client.batches import Fetched, visible_records
+from odradek.client.batches import reading
 from odradek.client.errors import CommandError
-from odradek.log.records.record import Record
+from odradek.log.config import MAX_INT64
+from odradek.log.records._bulk import VALUES, scans
+from odradek.log.records.batch import CONTROL_MASK, TRANSACTIONAL_MASK, Buffer
+from odradek.log.records.visibility import is_hidden
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.timer.clock import pause
 
 T = TypeVar("T")
+Records = list[tuple[int, bytes | None, bytes | None]]
+"""Offset, key and value."""
 
 _UNCOMMITTED, _COMMITTED = 0, 1
 _REPLICAS = 3
@@ -43,7 +49,7 @@ class SchemasTopic:
         self._topic_id = b""
         self._position = 0
         self._closed = False
-        self._fetcher: Fetcher[Fetched] = Fetcher(client, client.clock, _FETCH, visible_records)
+        self._fetcher: Fetcher[tuple[Records, int]] = Fetcher(client, client.clock, _FETCH, _committed)
 
     def open(self, replication_factor: int | None) -> int:
         """Create the topic if it is missing, and return its first offset. Raises CommandError, ApiError, OSError."""
@@ -102,7 +108,7 @@ class SchemasTopic:
     def high_watermark(self, timeout_ms: int) -> int:
         return self._offset(LATEST, _UNCOMMITTED, timeout_ms)
 
-    def poll(self) -> tuple[list[Record], int]:
+    def poll(self) -> tuple[Records, int]:
         """The next committed records, possibly none, and the offset after them.
 
         Raises TopicLostError; after another error the call may be repeated.
@@ -119,9 +125,8 @@ class SchemasTopic:
             raise
         if fetcher.out_of_range:
             raise self._lost(f"no longer has offset {self._position}")
-        found = [record for part in parts for batch in part.batches for record in part.records(batch)]
-        self._position = parts[-1].end if parts else self._position
-        return found, self._position
+        self._position = parts[-1][1] if parts else self._position
+        return [record for records, _ in parts for record in records], self._position
 
     def _once_known(self, ask: Callable[[], T]) -> T:
         """Brokers hear of a new topic one after the other."""
@@ -150,3 +155,21 @@ class SchemasTopic:
 
     def _lost(self, what: str) -> TopicLostError:
         return TopicLostError(f"the topic {self.partition.topic} {what}")
+
+
+def _committed(
+    partition: TopicPartition, data: PartitionData, first: int, _: int | None
+) -> tuple[int, tuple[Records, int] | None]:
+    """The fetcher's `decode`. Raises CommandError."""
+    aborted = sorted((each.first_offset, each.producer_id) for each in data.aborted_transactions or ())
+    end, visible, open_ids = first, Records(), set[int]()
+    with reading(partition, first):
+        for found in scans(cast(Buffer, data.records or b""), range(MAX_INT64), VALUES):
+            records = list(zip(found.offsets, found.keys, found.values, strict=True))
+            batches = zip(found.last_offsets, found.producer_ids, found.attributes, strict=True)
+            for index, (last, producer_id, attributes) in enumerate(batches):
+                is_control, is_transactional = bool(attributes & CONTROL_MASK), bool(attributes & TRANSACTIONAL_MASK)
+                if not is_hidden(aborted, open_ids, last, producer_id, is_control, is_transactional):
+                    visible += records[found.starts[index] : found.starts[index + 1]]
+            end = max(end, found.last_offsets[-1] + 1)
+    return end, ([each for each in visible if each[0] >= first], end) if end > first else None

@@ -105,7 +105,7 @@ def test_the_brokers_refuse_a_former_epoch(cluster, topic):
         end, position, keys = current.commit([Record(b"second", b"")]), 0, []
         while position < end:
             records, position = log.poll()
-            keys += [each.key for each in records]
+            keys += [key for _, key, _ in records]
     assert keys == [b"first", b"second"]
 
 
