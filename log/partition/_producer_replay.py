@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import os
+from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
 
-from odradek.log.errors import CorruptSnapshotError, OffsetMovedError
-from odradek.log.files._batch_scan import intact_in
+from odradek.log.config import MAX_INT64
+from odradek.log.errors import CorruptRecordError, CorruptSnapshotError, OffsetMovedError
+from odradek.log.files._batch_scan import READ_BYTES, intact_in
+from odradek.log.files._bulk_reads import scan_file
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.segments import LogSegments
@@ -18,7 +21,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.producers.producer_snapshot import encode_snapshot, list_snapshots, read_snapshot, snapshot_name
 from odradek.log.producers.producer_state import CompletedTxn, ProducerStateEntry, ProducerStateManager
-from odradek.log.records._bulk import Scan
+from odradek.log.records._bulk import HEADERS, Scan
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.validation import AppendOrigin
@@ -56,7 +59,7 @@ def rebuild_producer_state(
             producers.map_end_offset = start
             if segment.base_offset in snapshot_at:
                 producers.take_snapshot()
-            load_producers(producers, _intact_batches(segment, start, end_offset))
+            load_producers(producers, _batches_to_replay(segment, start, end_offset))
     producers.map_end_offset = end_offset
     producers.take_snapshot()
 
@@ -161,7 +164,7 @@ def producers_before(log: PartitionLog, base_offset: int, *, is_compacted: bool)
         for entry in entries:
             producers.load_entry(entry)
     for segment in log.local.segments.between(start, base_offset) if start < base_offset else ():
-        load_producers(producers, _intact_batches(segment, start, base_offset))
+        load_producers(producers, _batches_to_replay(segment, start, base_offset))
     return producers
 
 
@@ -172,7 +175,7 @@ def open_transactions_at(directory: str, segments: LogSegments, offset: int) -> 
     opened = {e.producer_id: e.current_txn_first_offset for e in entries if e.current_txn_first_offset is not None}
     for segment in segments.between(start, offset) if start < offset else ():
         with suppress(FileNotFoundError):
-            for batch in _intact_batches(segment, start, offset):
+            for batch in _batches_to_replay(segment, start, offset):
                 if batch.is_control:
                     opened.pop(batch.producer_id, None)
                 elif batch.is_transactional:
@@ -187,6 +190,30 @@ def has_transactional_batch(segments: LogSegments, producer_id: int, offsets: ra
         for segment in segments.between(offsets.start, offsets.stop)
         for batch in _intact_batches(segment, offsets.start, offsets.stop)
     )
+
+
+def _batches_to_replay(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
+    """Those of `_intact_batches` that the producers' state depends on, by the bulk scan as far as there is no damage.
+
+    Only the next batch shows that a base offset is too high, so each scan is used once the next has passed.
+    """
+
+    def wanted(found: Scan | None) -> Iterator[RecordBatch]:
+        if found is not None:
+            for index in decisive_batches(found, bisect_left(found.first_offsets, end)):
+                if found.last_offsets[index] >= start:
+                    yield RecordBatch(found.data, found.positions[index])
+
+    records, held = segment.records, None
+    unread = records.size
+    with suppress(CorruptRecordError):
+        for found in scan_file(records, range(unread), range(segment.base_offset, MAX_INT64), HEADERS, READ_BYTES):
+            if held is not None and held.first_offsets[0] >= end:
+                return
+            yield from wanted(held)
+            start = start if held is None else max(start, held.last_offsets[-1] + 1)
+            held, unread = found, unread - len(found.data)
+    yield from _intact_batches(segment, start, end) if unread else wanted(held)
 
 
 def _intact_batches(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
