@@ -3,36 +3,54 @@
 from __future__ import annotations
 
 import mmap
+import os
+import tempfile
+import weakref
 from array import array
 from collections.abc import Sequence
+from functools import partial
 from operator import ge
+from typing import IO
 
+from odradek.log._disk import watched
+from odradek.log.files.handles import pwrite_fully
+from odradek.log.files.names import DELETED_SUFFIX
+from odradek.log.files.spare_descriptors import with_spare
 from odradek.log.records._bulk import native
 
 SLOT_SIZE = 24
-"""The memory for each key: 8 bytes in the table, and the rest for an entry of 12 bytes plus the key."""
-_MIN_ENTRY_BYTES = 1 << 20
+"""The memory for each key: 16 bytes in the table, and 8 for the buffer of recent keys."""
+_MIN_RECENT_BYTES = 1 << 20
+_MAX_FILE_BYTES = 4 << 30
+_FREE_SPACE_SHARE = 0.1
 
 
 class OffsetMap:
-    """A hash table of whole keys in `memory` bytes, so it holds fewer long keys than short ones. Raises MemoryError."""
+    """A hash table in `memory` bytes that compares whole keys. Raises MemoryError, and OSError.
 
-    def __init__(self, memory: int) -> None:
+    Keys that do not fit into the memory go to a file without a name in `directory`, which ends with the map. The map is
+    also full once that file would pass `_MAX_FILE_BYTES` or its share of the free space.
+    """
+
+    def __init__(self, memory: int, directory: str | None = None) -> None:
         self.slots = memory // SLOT_SIZE
         if self.slots < 1:
             raise ValueError(f"{memory} bytes are not enough for an offset map")
         # Pages that no key is in take no memory: a bytearray would write zeros to all, and of a shared mapping those
         # would be there too that are only looked at.
         try:
-            self._table = memoryview(mmap.mmap(-1, self.slots * 8, flags=mmap.MAP_PRIVATE)).cast("Q")
+            self._table = memoryview(mmap.mmap(-1, self.slots * 16, flags=mmap.MAP_PRIVATE)).cast("Q")
         except OSError as error:
             # No fault of a disk, for which it would be taken.
             raise MemoryError(
                 f"cannot allocate {memory} bytes for the cleaner's offset map; reduce log.cleaner.dedupe.buffer.size, "
                 f"the total for all cleaner threads ({error})"
             ) from error
-        self._entries = bytearray()
-        self._max_entry_bytes = max(memory - self._table.nbytes, _MIN_ENTRY_BYTES)
+        self._recent = bytearray()
+        self._max_recent_bytes = max(memory - self._table.nbytes, _MIN_RECENT_BYTES)
+        self._directory = directory or tempfile.gettempdir()
+        self._file: IO[bytes] | None = None
+        self._file_bytes = 0
         self.size = 0
         self.latest_offset = -1
         """The offset up to which keys have been entered."""
@@ -47,13 +65,16 @@ class OffsetMap:
 
         `offsets` is a buffer of 64-bit numbers.
         """
-        passed, added = native.put_keys(
-            self._table, self._entries, keys, offsets, limit - self.size, self._max_entry_bytes
-        )
-        self.size += added
+        passed = 0
+        while True:
+            rest = keys[passed:], offsets[passed:]
+            count, added = native.enter_keys(*self._parts(), *rest, limit - self.size, self._max_recent_bytes)
+            passed, self.size = passed + count, self.size + added
+            if passed == len(keys) or self.size >= min(limit, self.slots) or not self._write_recent():
+                break
         entered = (offsets[index] for index in reversed(range(passed)) if keys[index] is not None)
         self.latest_offset = next(entered, self.latest_offset)
-        return int(passed)
+        return passed
 
     def get(self, key: bytes) -> int:
         """The last offset of `key`, or -1."""
@@ -63,10 +84,30 @@ class OffsetMap:
         """For each record, 0 if its key has a later offset and 1 otherwise."""
         return bytearray(map(ge, offsets, self._find(keys)))
 
-    def _find(self, keys: list[bytes | None]) -> memoryview:
-        return memoryview(native.find_keys(self._table, self._entries, keys)).cast("q")
-
     @property
     def utilization(self) -> float:
-        """How full the table or the memory for keys is, whichever is fuller."""
-        return min(1.0, max(self.size / self.slots, len(self._entries) / self._max_entry_bytes))
+        return self.size / self.slots
+
+    def _find(self, keys: list[bytes | None]) -> memoryview:
+        return memoryview(native.find_keys(*self._parts(), keys)).cast("q")
+
+    def _parts(self) -> tuple[object, ...]:
+        read = None if self._file is None else partial(watched, os.pread, self._file.fileno())
+        return self._table, self._recent, self._file_bytes, read
+
+    def _write_recent(self) -> bool:
+        """Empty the buffer of recent keys, if the file may grow by that much."""
+        space, size = watched(os.statvfs, self._directory), self._file_bytes + len(self._recent)
+        if size > min(_MAX_FILE_BYTES, (space.f_bavail * space.f_frsize + self._file_bytes) * _FREE_SPACE_SHARE):
+            return False
+        if self._file is None:
+            file = self._file = with_spare(partial(watched, _nameless_file, self._directory))
+            weakref.finalize(self, watched, lambda _: file.close(), self._directory)
+        pwrite_fully(self._file.fileno(), self._recent, self._file_bytes)
+        self._recent, self._file_bytes = bytearray(), size
+        return True
+
+
+def _nameless_file(directory: str) -> IO[bytes]:
+    """Outside Linux it has a name for a moment. After a crash, the start removes files with this suffix."""
+    return tempfile.TemporaryFile(buffering=0, suffix=DELETED_SUFFIX, dir=directory)

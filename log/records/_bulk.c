@@ -5,7 +5,8 @@
 
 #define SCAN_BYTES (256 * 1024)
 #define POSITION_BITS 40
-#define ENTRY_HEAD 12
+#define SLOT_BYTES 16
+#define LENGTH_BYTES 4
 
 enum { HEADERS, KEYS, VALUES };
 enum { NO_VALUE = 1, NO_KEY = 2 };
@@ -238,107 +239,125 @@ static PyObject *copy_records(PyObject *module, PyObject *const *args, Py_ssize_
     return result;
 }
 
-/* Where a key is: its entry, or NULL and the free slot for it (NULL too if there is none). */
+/* The first arguments of `enter_keys` and `find_keys`. */
 typedef struct {
-    char *entry, *slot;
-    uint64_t tag;
-} Found;
+    Py_buffer table;
+    PyObject *recent, *read, *keys;
+    long long start;
+} Map;
 
-static bool find_key(const Py_buffer *table, PyObject *entries, PyObject *key, Found *found)
+static bool open_map(PyObject *const *args, Map *map)
 {
-    if (!PyBytes_CheckExact(key))
-        return PyErr_Format(PyExc_TypeError, "a key must be bytes");
-    const uint64_t hash = (uint64_t)(int64_t)PyObject_Hash(key), slots = table->len / 8;
-    const uint64_t length = PyBytes_Size(key), used = PyByteArray_Size(entries);
-    *found = (Found){NULL, NULL, hash >> POSITION_BITS};
-    for (uint64_t tried = 0, index = slots ? hash % slots : 0; tried < slots; tried++) {
-        char *slot = (char *)table->buf + 8 * index;
-        uint64_t content;
-        uint32_t stored_length;
-        memcpy(&content, slot, 8);
-        if (!content) {
-            found->slot = slot;
-            break;
-        }
-        uint64_t position = (content & ((UINT64_C(1) << POSITION_BITS) - 1)) - 1;
-        if (content >> POSITION_BITS == found->tag && position < used && ENTRY_HEAD + length <= used - position) {
-            char *entry = PyByteArray_AsString(entries) + position;
-            memcpy(&stored_length, entry + 8, 4);
-            if (stored_length == length && memcmp(entry + ENTRY_HEAD, PyBytes_AsString(key), length) == 0) {
-                found->entry = entry;
-                break;
-            }
-        }
-        index = index + 1 == slots ? 0 : index + 1;
-    }
-    return true;
+    *map = (Map){.recent = args[1], .read = args[3], .keys = args[4]};
+    if (!PyByteArray_CheckExact(map->recent) || !PyList_CheckExact(map->keys))
+        return PyErr_Format(PyExc_TypeError, "the recent keys must be a bytearray, and the others a list");
+    return as_number(args[2], &map->start) && PyObject_GetBuffer(args[0], &map->table, PyBUF_WRITABLE) == 0;
 }
 
-static bool get_table(PyObject *const *args, Py_buffer *table)
+static inline bool starts_with_key(const char *stored, uint64_t available, PyObject *key)
 {
-    if (!PyByteArray_CheckExact(args[1]) || !PyList_CheckExact(args[2]))
-        return PyErr_Format(PyExc_TypeError, "the entries must be a bytearray, and the keys a list");
-    return PyObject_GetBuffer(args[0], table, PyBUF_WRITABLE) == 0;
+    const uint32_t length = PyBytes_Size(key);
+    return available >= LENGTH_BYTES + (uint64_t)length && memcmp(stored, &length, LENGTH_BYTES) == 0
+           && memcmp(stored + LENGTH_BYTES, PyBytes_AsString(key), length) == 0;
+}
+
+/* 1 if the key is stored at `position`, 0 if another is, and -1 with an exception. */
+static int is_stored_at(const Map *map, uint64_t position, PyObject *key)
+{
+    if (position >= (uint64_t)map->start) {
+        const uint64_t at = position - map->start, used = PyByteArray_Size(map->recent);
+        return at < used && starts_with_key(PyByteArray_AsString(map->recent) + at, used - at, key);
+    }
+    PyObject *read = PyObject_CallFunction(map->read, "nL", LENGTH_BYTES + PyBytes_Size(key), (long long)position);
+    const char *stored = read ? PyBytes_AsString(read) : NULL;
+    const int is_equal = stored ? starts_with_key(stored, PyBytes_Size(read), key) : -1;
+    Py_XDECREF(read);
+    return is_equal;
+}
+
+/* Sets `slot` to the key's and returns 1, or to a free one (NULL if none) and returns 0; -1 with an exception. */
+static int find_key(const Map *map, PyObject *key, char **slot)
+{
+    if (!PyBytes_CheckExact(key))
+        return PyErr_Format(PyExc_TypeError, "a key must be bytes"), -1;
+    const uint64_t hash = (uint64_t)(int64_t)PyObject_Hash(key), slots = map->table.len / SLOT_BYTES;
+    for (uint64_t tried = 0, index = slots ? hash % slots : 0; tried < slots; tried++) {
+        uint64_t content;
+        int is_found = 0;
+        memcpy(&content, *slot = (char *)map->table.buf + SLOT_BYTES * index, 8);
+        if (content && content >> POSITION_BITS == hash >> POSITION_BITS)
+            is_found = is_stored_at(map, (content & ((UINT64_C(1) << POSITION_BITS) - 1)) - 1, key);
+        if (is_found || !content)
+            return is_found;
+        index = index + 1 == slots ? 0 : index + 1;
+    }
+    *slot = NULL;
+    return 0;
 }
 
 static PyObject *find_keys(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
 {
-    Py_buffer table;
+    Map map;
     (void)module;
-    if (!has_arguments("find_keys", nargs, 3) || !get_table(args, &table))
+    if (!has_arguments("find_keys", nargs, 5) || !open_map(args, &map))
         return NULL;
     PyObject *offsets = PyByteArray_FromStringAndSize(NULL, 0);
-    for (Py_ssize_t index = 0; offsets && index < PyList_Size(args[2]); index++) {
-        PyObject *key = PyList_GetItem(args[2], index);
+    for (Py_ssize_t index = 0; offsets && index < PyList_Size(map.keys); index++) {
+        PyObject *key = Py_NewRef(PyList_GetItem(map.keys, index)); /* `read` could change the list */
         const int64_t absent = -1;
-        Found found = {0};
-        if ((key != Py_None && !find_key(&table, args[1], key, &found))
-            || !extend(offsets, found.entry ? found.entry : (const char *)&absent, 8))
+        char *slot;
+        const int is_found = key == Py_None ? 0 : find_key(&map, key, &slot);
+        if (is_found < 0 || !extend(offsets, is_found ? slot + 8 : (const char *)&absent, 8))
             Py_CLEAR(offsets);
+        Py_DECREF(key);
     }
-    PyBuffer_Release(&table);
+    PyBuffer_Release(&map.table);
     return offsets;
 }
 
-static bool add_key(PyObject *entries, PyObject *key, const char *offset, const Found *found)
+/* Returns false, perhaps with an exception, if the key was not entered. */
+static bool enter_key(const Map *map, PyObject *key, const char *offset, Py_ssize_t *added)
 {
-    const uint64_t content = found->tag << POSITION_BITS | (PyByteArray_Size(entries) + 1);
-    const uint32_t length = PyBytes_Size(key);
-    if (!extend(entries, offset, 8) || !extend(entries, &length, 4) || !extend(entries, PyBytes_AsString(key), length))
+    char *slot;
+    const int is_found = find_key(map, key, &slot);
+    if (is_found < 0 || !slot)
         return false;
-    memcpy(found->slot, &content, 8);
+    if (!is_found) {
+        const uint64_t tag = (uint64_t)(int64_t)PyObject_Hash(key) >> POSITION_BITS;
+        const uint64_t content = tag << POSITION_BITS | ((uint64_t)map->start + PyByteArray_Size(map->recent) + 1);
+        const uint32_t length = PyBytes_Size(key);
+        if (!extend(map->recent, &length, LENGTH_BYTES) || !extend(map->recent, PyBytes_AsString(key), length))
+            return false;
+        memcpy(slot, &content, 8);
+        ++*added;
+    }
+    memmove(slot + 8, offset, 8);
     return true;
 }
 
-static PyObject *put_keys(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+static PyObject *enter_keys(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
 {
     long long room, max_bytes;
-    Py_buffer table, offsets;
+    Map map;
+    Py_buffer offsets;
     (void)module;
-    if (!has_arguments("put_keys", nargs, 6) || !as_number(args[4], &room) || !as_number(args[5], &max_bytes)
-        || !get_table(args, &table))
+    if (!has_arguments("enter_keys", nargs, 8) || !as_number(args[6], &room) || !as_number(args[7], &max_bytes)
+        || !open_map(args, &map))
         return NULL;
     Py_ssize_t index = 0, added = 0;
-    if (PyObject_GetBuffer(args[3], &offsets, PyBUF_SIMPLE) == 0) {
-        for (; index < PyList_Size(args[2]) && index < offsets.len / 8; index++) {
-            PyObject *key = PyList_GetItem(args[2], index);
-            char offset[8];
-            Found found;
-            if (key == Py_None)
-                continue;
-            if (added >= room || PyByteArray_Size(args[1]) >= max_bytes || !find_key(&table, args[1], key, &found))
-                break;
-            memcpy(offset, (const char *)offsets.buf + 8 * index, 8);
-            if (found.entry)
-                memcpy(found.entry, offset, 8);
-            else if (found.slot && add_key(args[1], key, offset, &found))
-                added++;
-            else
+    if (PyObject_GetBuffer(args[5], &offsets, PyBUF_SIMPLE) == 0) {
+        for (; index < PyList_Size(map.keys) && index < offsets.len / 8; index++) {
+            PyObject *key = Py_NewRef(PyList_GetItem(map.keys, index));
+            const bool is_passed = key == Py_None
+                                   || (added < room && PyByteArray_Size(map.recent) < max_bytes
+                                       && enter_key(&map, key, (const char *)offsets.buf + 8 * index, &added));
+            Py_DECREF(key);
+            if (!is_passed)
                 break;
         }
         PyBuffer_Release(&offsets);
     }
-    PyBuffer_Release(&table);
+    PyBuffer_Release(&map.table);
     return PyErr_Occurred() ? NULL : Py_BuildValue("nn", index, added);
 }
 

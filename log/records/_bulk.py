@@ -11,10 +11,11 @@ batches and the columns of `Scan`, and raises InvalidRecordError for a malformed
 deltas from `base` (None: the first one's timestamp). It returns them, the base and the largest timestamp; None if a
 record is malformed, out of order or dated before -1. Without `has_deltas` all have the timestamp `old_base`.
 
-`put_keys(table, entries, keys, offsets, room, most)` and `find_keys(table, entries, keys)` work on a hash table with
-linear probing. A slot has 24 bits of the key's hash and the position plus one of its entry: offset, length and the
-whole key. The first stops before a key once it has added `room`, or the entries have `most` bytes, and returns how
-many keys it has passed and added. The second returns the offsets, -1 for none. Both pass over None.
+`enter_keys(table, recent, start, read, keys, offsets, room, most)` and `find_keys(table, recent, start, read, keys)`
+work on a hash table with linear probing. A slot has 24 bits of the key's hash, the position plus one of the key, and
+its offset. Keys are stored whole behind their length: from position `start` on in `recent`, and before it where
+`read(size, position)` finds them. The first stops before a key once it has added `room`, or `recent` has `most` bytes,
+and returns how many keys it has passed and added. The second returns the offsets, -1 for none. Both pass over None.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ IN_TRANSACTION: Final = TRANSACTIONAL_MASK | CONTROL_MASK
 _COLUMNS: Final = ROW.size // 8
 
 native: Any = import_module("odradek.log.records._walk") if IS_NATIVE else None
-if not hasattr(native, "scan_stored"):  # a checkout may have the module of an earlier commit
+if not hasattr(native, "enter_keys"):  # a checkout may have the module of an earlier commit
     native = _python_bulk
 
 

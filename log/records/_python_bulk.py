@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from struct import Struct
 from typing import Any, Final
 
@@ -20,8 +20,7 @@ ROW: Final = Struct("=8q")
 
 _HEADER: Final = Struct(">qiibIhi8xqq6xi").unpack_from
 _MIN_LENGTH: Final = HEADER_SIZE - LOG_OVERHEAD
-_ENTRY: Final = Struct("=qI")
-_OFFSET: Final = Struct("=q")
+_LENGTH: Final = Struct("=I").pack
 _POSITION_BITS: Final = 40
 _POSITIONS: Final = (1 << _POSITION_BITS) - 1
 _HASHES: Final = (1 << 64) - 1
@@ -124,40 +123,47 @@ def copy_records(
     return None if base is None else (b"".join(parts), base, largest)
 
 
-def _find(table: memoryview, entries: bytearray, key: bytes) -> tuple[int, int]:
-    """(-1, the position of the key's entry), or (its free slot, -1); (-1, -1) in a full table."""
-    hashed, slots = hash(key) & _HASHES, len(table)
-    index, tag = hashed % slots, hashed >> _POSITION_BITS
-    for _ in range(slots):
-        if not (content := table[index]):
-            return index, -1
-        if content >> _POSITION_BITS == tag:
-            at = (content & _POSITIONS) - 1
-            if _ENTRY.unpack_from(entries, at)[1] == len(key) and entries.startswith(key, at + _ENTRY.size):
-                return -1, at
-        index = (index + 1) % slots
-    return -1, -1
+def _find(table: memoryview, recent: bytearray, start: int, read: Callable[[int, int], bytes], key: bytes) -> int:
+    """The index in `table` of the key's slot, or of a free one; -1 if there is neither."""
+    hashed, size = hash(key) & _HASHES, len(table)
+    index = first = 2 * hashed % size
+    while content := table[index]:
+        if content ^ hashed <= _POSITIONS:
+            at, stored = (content & _POSITIONS) - 1, _LENGTH(len(key)) + key
+            if recent.startswith(stored, at - start) if at >= start else read(len(stored), at).startswith(stored):
+                break
+        if (index := (index + 2) % size) == first:
+            return -1
+    return index
 
 
-def find_keys(table: memoryview, entries: bytearray, keys: list[bytes | None], /) -> bytes:
-    places = (-1 if key is None else _find(table, entries, key)[1] for key in keys)
-    return b"".join([_OFFSET.pack(-1) if at < 0 else entries[at : at + _OFFSET.size] for at in places])
+def find_keys(
+    table: memoryview, recent: bytearray, start: int, read: Callable[[int, int], bytes], keys: list[bytes | None], /
+) -> bytes:
+    slots = [-1 if key is None else _find(table, recent, start, read, key) for key in keys]
+    return array("q", [table[slot + 1] if slot >= 0 and table[slot] else -1 for slot in slots]).tobytes()
 
 
-def put_keys(
-    table: memoryview, entries: bytearray, keys: list[bytes | None], offsets: Sequence[int], room: int, most: int, /
+def enter_keys(
+    table: memoryview,
+    recent: bytearray,
+    start: int,
+    read: Callable[[int, int], bytes],
+    keys: list[bytes | None],
+    offsets: Sequence[int],
+    room: int,
+    most: int,
+    /,
 ) -> tuple[int, int]:
     added = 0
     for index, key in enumerate(keys):
         if key is None:
             continue
-        slot, at = (-1, -1) if added >= room or len(entries) >= most else _find(table, entries, key)
-        if at >= 0:
-            _OFFSET.pack_into(entries, at, offsets[index])
-        elif slot >= 0:
-            table[slot] = hash(key) & _HASHES & ~_POSITIONS | len(entries) + 1
-            entries += _ENTRY.pack(offsets[index], len(key)) + key
-            added += 1
-        else:
+        if added >= room or len(recent) >= most or (slot := _find(table, recent, start, read, key)) < 0:
             return index, added
+        if not table[slot]:
+            table[slot] = hash(key) & _HASHES & ~_POSITIONS | start + len(recent) + 1
+            recent += _LENGTH(len(key)) + key
+            added += 1
+        table[slot + 1] = offsets[index]
     return len(keys), added

@@ -755,7 +755,7 @@ static PyMethodDef methods[] = {
     BULK_METHOD(scan_stored),
     BULK_METHOD(copy_records),
     BULK_METHOD(find_keys),
-    BULK_METHOD(put_keys),
+    BULK_METHOD(enter_keys),
     {NULL, NULL, 0, NULL},
 };
 

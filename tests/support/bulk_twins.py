@@ -34,9 +34,19 @@ def _scanned(module, data, following, stop, depth):
 
 
 def _mapped(module, keys, slots, room, most):
-    table, entries = memoryview(bytearray(8 * slots)).cast("Q"), bytearray()
-    put = module.put_keys(table, entries, keys, array("q", range(len(keys))), room, most)
-    return put, bytes(table), entries, module.find_keys(table, entries, [*keys, b"absent"])
+    """The second round finds the keys of the first through `read`."""
+    table, written, results = memoryview(bytearray(16 * slots)).cast("Q"), bytearray(), []
+
+    def read(size, at):
+        return bytes(written[at : at + size])
+
+    for part in (keys[::2], keys):
+        recent = bytearray()
+        parts = table, recent, len(written), read
+        results.append(module.enter_keys(*parts, part, array("q", range(len(part))), room, most))
+        results.append(module.find_keys(*parts, [*keys, b"absent"]))
+        written += recent
+    return results, bytes(table), written
 
 
 def _agree(native, run):

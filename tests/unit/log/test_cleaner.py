@@ -132,6 +132,23 @@ def test_last_value_of_each_key_stays(harness: Harness) -> None:
     assert (len(_pairs(again)), again.log_end_offset) == (3, before)
 
 
+@pytest.mark.parametrize(("file_bytes", "cleanings"), [(1 << 30, 1), (0, 6)])
+def test_keys_longer_than_the_map_are_compacted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file_bytes: int, cleanings: int
+) -> None:
+    monkeypatch.setattr("odradek.log.cleaner.offset_map._MAX_FILE_BYTES", file_bytes)
+    harness = Harness(tmp_path, replace(COMPACT, segment_bytes=1 << 26, max_message_bytes=1 << 26))
+    log, keys = _open(harness), [bytes(1 << 20) + last for last in (b"a", b"b", b"c")]
+    for value in (b"old", b"new"):
+        _put(log, *[(key, value) for key in keys])
+    log.roll()
+    start = 0
+    for _ in range(cleanings):
+        start = _clean(log, harness, start)
+    assert start == 6
+    assert _pairs(log) == [(3 + index, key, b"new") for index, key in enumerate(keys)]
+
+
 def test_the_active_segment_and_undecided_data_are_left_alone(harness: Harness) -> None:
     log = _open(harness)
     _put(log, (b"k", b"1"))

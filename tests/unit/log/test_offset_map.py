@@ -5,6 +5,7 @@ from __future__ import annotations
 from array import array
 from hashlib import md5
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
@@ -62,7 +63,30 @@ def test_keys_with_the_same_md5_stay_apart() -> None:
     assert (offsets.get(first), offsets.get(second)) == (1, 2)
 
 
-def test_long_keys_fill_the_memory_and_one_always_fits() -> None:
+def test_long_keys_take_no_more_slots_than_short_ones(tmp_path: Path) -> None:
+    offsets = OffsetMap(24 * 5000, str(tmp_path))
+    keys = [b"%01000d" % number for number in range(4500)]
+    assert offsets.put_all(keys + keys[::2], array("q", range(6750)), 4501) == 6750
+    assert (offsets.size, list(tmp_path.iterdir())) == (4500, [])
+    assert [offsets.get(key) for key in keys] == [n if n % 2 else 4500 + n // 2 for n in range(4500)]
+
+
+@pytest.mark.parametrize("filler", [b"", bytes(1 << 20)], ids=["in memory", "in the file"])
+def test_a_key_is_not_taken_for_another_with_the_same_hash(tmp_path: Path, filler: bytes) -> None:
+    offsets = OffsetMap(24 * 4, str(tmp_path))
+    offsets.put(b"first", 1)
+    offsets.put(filler, 2)
+    offsets.put(b"last", 3)
+    stored = next(index for index in range(0, 8, 2) if offsets._table[index + 1] == 1)
+    position = offsets._table[stored] % (1 << 40)
+    for other in (b"firsT", b"firs", b"first\0"):
+        for index in range(0, 8, 2):
+            offsets._table[index] = hash(other) % (1 << 64) >> 40 << 40 | position
+        assert offsets.get(other) == -1
+
+
+def test_on_a_full_disk_long_keys_fill_the_memory_and_one_always_fits(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("os.statvfs", lambda _: SimpleNamespace(f_bavail=4096, f_frsize=4096))
     offsets = OffsetMap(1 << 20)
     offsets.put(bytes(2 << 20), 7)
     assert (offsets.put_all([None, b"k"], array("q", [8, 9]), 100), offsets.latest_offset) == (1, 7)
