@@ -13,6 +13,7 @@ from operator import ge
 from typing import IO
 
 from odradek.log._disk import watched
+from odradek.log.config import MAX_INT64
 from odradek.log.files.handles import pwrite_fully
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.spare_descriptors import with_spare
@@ -29,17 +30,19 @@ class OffsetMap:
     """A hash table in `memory` bytes that compares whole keys. Raises MemoryError, and OSError.
 
     Keys that do not fit into the memory go to a file without a name in `directory`, which ends with the map. The map is
-    also full once that file would pass `_MAX_FILE_BYTES` or its share of the free space.
+    also full once that file would pass `_MAX_FILE_BYTES` or its share of the free space. For `most_keys` that are few,
+    the table is smaller, and takes fewer page faults.
     """
 
-    def __init__(self, memory: int, directory: str | None = None) -> None:
+    def __init__(self, memory: int, directory: str | None = None, most_keys: int = MAX_INT64) -> None:
         self.slots = memory // SLOT_SIZE
         if self.slots < 1:
             raise ValueError(f"{memory} bytes are not enough for an offset map")
+        self._table_slots = min(self.slots, most_keys * 3 // 2 + 2)
         # Pages that no key is in take no memory: a bytearray would write zeros to all, and of a shared mapping those
         # would be there too that are only looked at.
         try:
-            self._table = memoryview(mmap.mmap(-1, self.slots * 16, flags=mmap.MAP_PRIVATE)).cast("Q")
+            self._table = memoryview(mmap.mmap(-1, self._table_slots * 16, flags=mmap.MAP_PRIVATE)).cast("Q")
         except OSError as error:
             # No fault of a disk, for which it would be taken.
             raise MemoryError(
@@ -70,11 +73,11 @@ class OffsetMap:
             rest = keys[passed:], offsets[passed:]
             count, added = native.enter_keys(*self._parts(), *rest, limit - self.size, self._max_recent_bytes)
             passed, self.size = passed + count, self.size + added
-            if passed == len(keys) or self.size >= min(limit, self.slots) or not self._write_recent():
+            if passed == len(keys) or self.size >= min(limit, self._table_slots) or not self._write_recent():
                 break
         entered = (offsets[index] for index in reversed(range(passed)) if keys[index] is not None)
         self.latest_offset = next(entered, self.latest_offset)
-        return passed
+        return int(passed)
 
     def get(self, key: bytes) -> int:
         """The last offset of `key`, or -1."""

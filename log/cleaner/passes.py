@@ -90,7 +90,8 @@ class CleaningPasses:
     def build_offset_map(self) -> OffsetMap:
         """The newest offset of each key from the first dirty offset on, as far as the map's memory goes."""
         plan = self._plan
-        offsets = OffsetMap(plan.map_memory, plan.directory)
+        most_keys = max(0, plan.dirty[-1].end_offset - plan.first_dirty_offset) if plan.dirty else 0
+        offsets = OffsetMap(plan.map_memory, plan.directory, most_keys)
         offsets.latest_offset = plan.first_dirty_offset - 1
         limit = max(1, int(offsets.slots * plan.load_factor))
         transactions = CleanedTransactions()

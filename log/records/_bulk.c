@@ -5,6 +5,8 @@
 
 #define SCAN_BYTES (256 * 1024)
 #define POSITION_BITS 40
+#define POSITIONS ((UINT64_C(1) << POSITION_BITS) - 1)
+#define PREFETCH_STEP 8
 #define SLOT_BYTES 16
 #define LENGTH_BYTES 4
 
@@ -286,13 +288,33 @@ static int find_key(const Map *map, PyObject *key, char **slot)
         int is_found = 0;
         memcpy(&content, *slot = (char *)map->table.buf + SLOT_BYTES * index, 8);
         if (content && content >> POSITION_BITS == hash >> POSITION_BITS)
-            is_found = is_stored_at(map, (content & ((UINT64_C(1) << POSITION_BITS) - 1)) - 1, key);
+            is_found = is_stored_at(map, (content & POSITIONS) - 1, key);
         if (is_found || !content)
             return is_found;
         index = index + 1 == slots ? 0 : index + 1;
     }
     *slot = NULL;
     return 0;
+}
+
+/* A search misses the cache twice, so this requests the slot of a later key, and what that of a nearer one names. */
+static inline void prefetch(const Map *map, Py_ssize_t index)
+{
+    const uint64_t slots = map->table.len / SLOT_BYTES;
+    for (int steps = 2; slots && steps && index + 2 * PREFETCH_STEP < PyList_Size(map->keys); steps--) {
+        PyObject *key = PyList_GetItem(map->keys, index + steps * PREFETCH_STEP);
+        if (!PyBytes_CheckExact(key))
+            continue;
+        const char *wanted = (char *)map->table.buf + (uint64_t)(int64_t)PyObject_Hash(key) % slots * SLOT_BYTES;
+        if (steps == 1) {
+            uint64_t content;
+            memcpy(&content, wanted, 8);
+            const uint64_t at = (content & POSITIONS) - 1 - map->start;
+            if (at < (uint64_t)PyByteArray_Size(map->recent))
+                wanted = PyByteArray_AsString(map->recent) + at;
+        }
+        __builtin_prefetch(wanted);
+    }
 }
 
 static PyObject *find_keys(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
@@ -306,6 +328,7 @@ static PyObject *find_keys(PyObject *module, PyObject *const *args, Py_ssize_t n
         PyObject *key = Py_NewRef(PyList_GetItem(map.keys, index)); /* `read` could change the list */
         const int64_t absent = -1;
         char *slot;
+        prefetch(&map, index);
         const int is_found = key == Py_None ? 0 : find_key(&map, key, &slot);
         if (is_found < 0 || !extend(offsets, is_found ? slot + 8 : (const char *)&absent, 8))
             Py_CLEAR(offsets);
@@ -348,6 +371,7 @@ static PyObject *enter_keys(PyObject *module, PyObject *const *args, Py_ssize_t 
     if (PyObject_GetBuffer(args[5], &offsets, PyBUF_SIMPLE) == 0) {
         for (; index < PyList_Size(map.keys) && index < offsets.len / 8; index++) {
             PyObject *key = Py_NewRef(PyList_GetItem(map.keys, index));
+            prefetch(&map, index);
             const bool is_passed = key == Py_None
                                    || (added < room && PyByteArray_Size(map.recent) < max_bytes
                                        && enter_key(&map, key, (const char *)offsets.buf + 8 * index, &added));

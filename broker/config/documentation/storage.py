@@ -23,8 +23,8 @@ KEYS: dict[str, str] = {
     "log.cleaner.enable": "Whether logs with the compact policy are compacted.",
     "log.cleaner.threads": "Number of log cleaner threads, which compact logs.",
     "log.cleaner.dedupe.buffer.size": "Total memory for key deduplication across all cleaner threads, in bytes. Each "
-    "thread needs at least 1 MB. A pass takes 24 bytes for each key; keys beyond a third of "
-    "the memory go to a temporary file of at most 4 GiB and a tenth of the free space.",
+    "thread needs at least 1 MB. A pass maps one key for each 24 bytes. Keys that do not fit "
+    "go to a temporary file of at most 4 GiB and a tenth of the free space.",
     "log.cleaner.io.buffer.size": "Total memory for I/O buffers across all cleaner threads, in bytes.",
     "log.cleaner.io.buffer.load.factor": "Maximum load factor of the cleaner's deduplication buffer, from 0 to 1.",
     "log.cleaner.io.max.bytes.per.second": "Limit on the combined read and write rate of all cleaner threads, in "
