@@ -24,12 +24,14 @@ from odradek.controller.zk.session import SessionExpiredError
 from odradek.log.files.handles import grow_descriptor_table
 from odradek.log.records._summary import FALLBACK_NOTICE
 from odradek.network.allocator import TRIM_CHECK_MS, QuietTrim, keep_freed_memory
+from odradek.timer._pacing import Pacer, begin_pacing
 from odradek.timer.worker import Worker
 
 logger = logging.getLogger("broker.server_process")
 
 WRONG_CONFIGURATION = 2
-_GC_THRESHOLDS = (20_000, 20, 50)
+_GC_THRESHOLDS = (20_000, 4, 200)
+"""Requests make few cycles. A collection of the middle generation walks at most 120,000 objects, in about 20 ms."""
 _SWITCH_INTERVAL_S = 0.0002
 """Beside a busy thread, the event loop waits this long for the GIL after each system call. Python's default is 5 ms."""
 
@@ -46,11 +48,10 @@ def parse_overrides(overrides: Sequence[str]) -> dict[str, str]:
 
 
 def _spare_the_collector() -> None:
-    """Leave what start-up made out of every later garbage collection, and collect less often: requests make few
-    cycles, and a collection stops every thread for as long as it walks the heap."""
+    """Leave what start-up made out of every later garbage collection, which stops every thread for as long as it
+    walks the heap."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(*_GC_THRESHOLDS)
 
 
 def run_server(
@@ -84,6 +85,7 @@ def run_server(
 
 def _run(config: KafkaConfig, make_server: Callable[..., BrokerServer]) -> int:
     keep_freed_memory()
+    gc.set_threshold(*_GC_THRESHOLDS)
     sys.setswitchinterval(_SWITCH_INTERVAL_S)
     stop = catch_stop_signals()
     if FALLBACK_NOTICE is not None:
@@ -103,6 +105,7 @@ def _run(config: KafkaConfig, make_server: Callable[..., BrokerServer]) -> int:
         logger.critical("the broker could not be started: %s", why or error, exc_info=why is None)
         return WRONG_CONFIGURATION if isinstance(error, ConfigError) else 1
     _spare_the_collector()
+    begin_pacing(Pacer(server.clock, lambda: sum(each.turns for each in server.socket_server.processors())))
     server.scheduler.schedule("trim-memory", QuietTrim().check, 0, TRIM_CHECK_MS)
     stop.wait()
     logger.info("stopping")

@@ -12,6 +12,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.partition._damage import damage_of, suspect
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._bulk import HEADERS, VALUES, Scan, scans
+from odradek.timer._pacing import give_way
 
 
 class StoredBatches(Iterator[Batch]):
@@ -37,6 +38,7 @@ class StoredBatches(Iterator[Batch]):
             following = position
             for found in self._read(position, depth):
                 yield found
+                give_way()
                 following = found.last_offsets[-1] + 1
             if following <= position:
                 raise EOFError(

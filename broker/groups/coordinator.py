@@ -54,6 +54,7 @@ from odradek.broker.groups.share.services import ShareServices
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import new_uuid, to_text
+from odradek.timer._pacing import paced
 from odradek.timer.chance import Chance, random_uuid
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
@@ -246,7 +247,7 @@ class GroupCoordinator:
 
         def run(partition: int) -> None:
             groups = self.owned._groups_in(partition)
-            self.removal._remove_partitions(gone, (each for each in groups if isinstance(each, GroupBase)))
+            self.removal._remove_partitions(gone, (each for each in paced(groups) if isinstance(each, GroupBase)))
             if self._share is not None:
                 self._share._check_topics([each for each in groups if isinstance(each, ShareGroup)])
 
@@ -281,7 +282,7 @@ class GroupCoordinator:
         for group in groups:
             if group.type in self._keepers:
                 self._keepers[group.type].on_loaded(group)
-        self.removal.remove_stale(group for group in groups if isinstance(group, GroupBase))
+        self.removal.remove_stale(group for group in paced(groups) if isinstance(group, GroupBase))
 
     def _unload(self, partition: int, leader_epoch: int | None) -> None:
         groups = self.owned.unload(partition, leader_epoch)

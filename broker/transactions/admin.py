@@ -5,6 +5,7 @@ from __future__ import annotations
 from odradek.broker.transactions.state import TransactionMetadata, TransactionState
 from odradek.broker.transactions.state_manager import TransactionStateManager
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._pacing import paced
 from odradek.timer.clock import Clock
 
 
@@ -39,7 +40,7 @@ class TransactionAdmin:
             raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         now = self._clock.wall_ms()
         found = []
-        for _, metadata in self._store.all_ids():
+        for _, metadata in paced(self._store.all_ids() if states is None else self._store.in_states(states)):
             with metadata.lock:
                 dead = TransactionState.DEAD in (metadata.state, metadata.pending_state)
                 if dead or (producer_ids and metadata.producer_id not in producer_ids):

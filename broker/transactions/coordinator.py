@@ -424,7 +424,7 @@ class TransactionCoordinator:
     def abort_timed_out(self) -> None:
         """Fence and abort every transaction that is open for longer than its timeout."""
         now = self._clock.wall_ms()
-        for epoch, metadata in self.store.ongoing():
+        for epoch, metadata in self.store.in_states({TransactionState.ONGOING}):
             with metadata.lock:
                 overdue = (
                     metadata.state is TransactionState.ONGOING

@@ -8,7 +8,7 @@ looked up, and a change whose epoch is over ends with NOT_COORDINATOR.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from operator import itemgetter
 
 from odradek.broker.coordinator._stored_records import scans_of
@@ -20,10 +20,12 @@ from odradek.broker.transactions import records
 from odradek.broker.transactions.config import TransactionConfig
 from odradek.broker.transactions.records import _decode_metadata
 from odradek.broker.transactions.state import MAY_EXPIRE, PREPARED, TransactionMetadata, TransactionState, Transition
+from odradek.log.config import MAX_INT64
 from odradek.log.producers.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.record import BatchBuilder
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._pacing import paced
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 
@@ -98,7 +100,7 @@ class TransactionStateManager:
         started = self._clock.monotonic_ms()
         loaded: Ids = {}
         try:
-            for record in self._last_values(partition).items():
+            for record in paced(self._last_values(partition).items()):
                 _take(loaded, partition, record)
         except Exception:
             self._ownership.abandon_load(partition, epoch)
@@ -172,16 +174,20 @@ class TransactionStateManager:
 
     def all_ids(self) -> list[tuple[int, TransactionMetadata]]:
         """Coordinator epoch and metadata of every id, a snapshot of the maps."""
-        return [(epoch, metadata) for epoch, ids in self._copies() for metadata in ids]
+        return self.in_states(frozenset(TransactionState))
 
-    def ongoing(self) -> list[tuple[int, TransactionMetadata]]:
-        """Those of `all_ids` with an open transaction. Lock-free: the caller checks each again under its lock."""
-        wanted = TransactionState.ONGOING
-        return [(epoch, metadata) for epoch, ids in self._copies() for metadata in ids if metadata.state is wanted]
-
-    def _copies(self) -> list[tuple[int, list[TransactionMetadata]]]:
+    def in_states(
+        self, states: Container[TransactionState], unused_since_ms: int = MAX_INT64
+    ) -> list[tuple[int, TransactionMetadata]]:
+        """Some of `all_ids`. Lock-free: the caller checks each again under its lock."""
         with self._ownership.lock:
-            return [(owned.epoch, list(owned.loaded.values())) for owned in self._ownership.all()]
+            copies = [(owned.epoch, list(owned.loaded.values())) for owned in self._ownership.all()]
+        return [
+            (epoch, metadata)
+            for epoch, ids in copies
+            for metadata in paced(ids)
+            if metadata.state in states and metadata.last_update_timestamp <= unused_since_ms
+        ]
 
     # --- writing ---
 
@@ -245,7 +251,7 @@ class TransactionStateManager:
         """Write tombstones for ids unused for so long and forget them once these are stored."""
         horizon = self._clock.wall_ms() - unused_for_ms
         by_partition: dict[int, list[tuple[int, TransactionMetadata]]] = {}
-        for epoch, metadata in self.all_ids():
+        for epoch, metadata in paced(self.in_states(MAY_EXPIRE, horizon)):
             with metadata.lock:
                 unused = metadata.state in MAY_EXPIRE and metadata.last_update_timestamp <= horizon
                 if not unused or metadata.pending_state is not None:

@@ -39,6 +39,7 @@ from odradek.log.producers.unstable_transactions import UnstableTransactions
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._pacing import paced
 from odradek.timer.clock import Clock
 
 __all__ = [
@@ -166,7 +167,7 @@ class ProducerStateManager:
         with lock:
             producer_ids = list(self._entries)
         found = []
-        for producer_id in producer_ids:
+        for producer_id in paced(producer_ids):
             with lock:
                 if (entry := self._entries.get(producer_id)) is not None:
                     found.append(visit(entry))

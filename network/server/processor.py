@@ -220,6 +220,11 @@ class Processor:
     def failed_reauthentications(self) -> int:
         return self._reader.failed_reauthentications
 
+    @property
+    def turns(self) -> int:
+        """Grows whenever the loop serves produce, fetch or commit requests."""
+        return self._writer.baton.absences
+
     def idle_ratio(self) -> float:
         """Share of the last second or longer that the loop spent waiting."""
         return self._selector.idle_ratio()

@@ -17,6 +17,7 @@ from odradek.broker.groups.records import keys
 from odradek.broker.groups.records.writer import GroupWriter
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer._pacing import paced
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.groups.offsets.removal")
@@ -137,14 +138,14 @@ class OffsetRemoval:
         self._expire(self._owned.groups_with_offsets())
 
     def _expire(self, groups: Collection[GroupBase]) -> None:
-        self.remove_stale(groups)
+        self.remove_stale(paced(groups))
         now, retention = self._clock.wall_ms(), self._config.offsets_retention_ms
 
         def expired(group: GroupBase) -> list[TopicPartition]:
             self.confirm(group)
             return group.expired_offsets(now, retention)
 
-        removed = self.remove(groups, expired)
+        removed = self.remove(paced(groups), expired)
         if removed:
             self._meters.offset_expirations.mark(removed)
             logger.info("removed %d expired offsets", removed)

@@ -25,6 +25,7 @@ from odradek.log.records.batch import CONTROL_MASK, TRANSACTIONAL_MASK
 from odradek.log.records.record import ControlType, control_type_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ProtocolError
+from odradek.timer._pacing import paced
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.groups.records.loader")
@@ -100,7 +101,7 @@ class _Pass:
             for stored, found in zip(STORED_TYPES, groups, strict=True)
             for version in stored.key_versions
         }
-        for key, (batch_offset, offset, value) in self._last.items():
+        for key, (batch_offset, offset, value) in paced(self._last.items()):
             if (prefix := key[:2]) == _OFFSET_KEY:
                 offsets[key] = (batch_offset, value)
             elif prefix in by_prefix:
@@ -143,7 +144,9 @@ def _groups(found: list[_Values], clock: Clock) -> dict[str, Group]:
     """If a group changed its type and the tombstones of what it was did not reach the log, the later one counts."""
     latest: dict[str, tuple[int, Group]] = {}
     for stored, of_type in zip(STORED_TYPES, found, strict=True):
-        records = (LiveRecord(offset, key, value) for key, (offset, value) in of_type.items() if value is not None)
+        records = (
+            LiveRecord(offset, key, value) for key, (offset, value) in paced(of_type.items()) if value is not None
+        )
         for loaded in stored.load(records, clock):
             other = latest.setdefault(loaded[1].group_id, loaded)
             if other is not loaded:
@@ -163,7 +166,7 @@ class _Filler:
         self._partitions: dict[bytes, TopicPartition] = {}
 
     def decoded(self, found: _Values) -> Iterable[tuple[GroupOffsets, TopicPartition, CommittedOffset]]:
-        for key, (batch_offset, value) in found.items():
+        for key, (batch_offset, value) in paced(found.items()):
             if value is None:
                 continue
             encoded_group, encoded_partition = keys.split_offset(key)

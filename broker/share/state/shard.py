@@ -21,6 +21,7 @@ from odradek.broker.share.state.records import Snapshot, Update
 from odradek.log.records.batch import NO_SEQUENCE
 from odradek.log.records.record import encode_record
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._pacing import paced
 from odradek.timer.clock import Clock
 
 _SNAPSHOT_TYPE, _UPDATE_TYPE = b"\0\0", b"\0\1"
@@ -81,7 +82,7 @@ class Shard:
                     live.setdefault(name, []).append((offset, key, value))
                     epoch = int.from_bytes(value[_SNAPSHOT_EPOCH if is_snapshot else _UPDATE_EPOCH], signed=True)
                     epochs[name] = max(epoch, epochs.get(name, epoch))
-        for name, kept in live.items():
+        for name, kept in paced(live.items()):
             for offset, key, value in kept:
                 decoded = records.decode(key, value)
                 assert decoded is not None
