@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import random
 import re
+import shutil
+from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +21,9 @@ from odradek.log.records.old_formats import encode_message, encode_wrapper
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
+from odradek.timer.clock import ManualClock
 from tests.reference.kafka import run_tool
+from tests.support import histories
 from tests.support.batches import build_batch
 from tests.unit.log.harness import Harness
 
@@ -134,3 +139,20 @@ def test_old_formats_that_we_write(tmp_path: Path, magic: int) -> None:
     text = _kafka([path], "--print-data-log")[path.name]
     assert text.count("isvalid: true") == 7
     _same(_ours(path, DumpOptions(deep=True, print_data=True)), text)
+
+
+@pytest.mark.long
+def test_generated_logs_after_each_cleaning(tmp_path: Path) -> None:
+    """They have transactions, tombstones, every codec and old formats."""
+    for seed in range(12):
+        rng, clock = random.Random(seed), ManualClock()
+        log = histories.recovered(tmp_path / f"{seed}/any-0", rng, histories.any_pair, clock)
+        for step, _ in enumerate(histories.cleanings(log, rng, clock)):
+            for segment in filter(attrgetter("size"), log.segments):
+                shutil.copy(segment.path, tmp_path / f"{segment.base_offset:020d}.{seed}-{step}.log")
+        log.close()
+    dumps = _kafka(sorted(tmp_path.glob("*.log")), "--deep-iteration")
+    assert len(dumps) >= 12 * 4
+    for name, text in dumps.items():
+        assert "isvalid: false" not in text
+        _same(_ours(tmp_path / name, DumpOptions(deep=True)), text)
