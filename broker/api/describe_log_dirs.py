@@ -59,7 +59,8 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     live, disks = manager.log_manager.live_log_dirs, manager.log_manager.env.disks
     by_directory: dict[str, list[PartitionLog]] = {}
     for log in manager.log_manager.all_logs():
-        by_directory.setdefault(log.parent_dir, []).append(log)
+        if wanted is None or log.topic_partition in wanted or call.request.include_damage:
+            by_directory.setdefault(log.parent_dir, []).append(log)
     tiering = broker.tiering if call.request.include_tiers else None
     results = []
     for directory in broker.config.log_dirs:

@@ -11,6 +11,7 @@ from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.offsets.removal import OffsetRemoval
 from odradek.network.protocol.errors import ErrorCode
+from odradek.timer._pacing import paced
 
 
 class GroupAdmin:
@@ -40,7 +41,7 @@ class GroupAdmin:
         wanted = {state.lower() for state in states}
         wanted_types = {type_.lower() for type_ in types}
         found = []
-        for group in self._owned.all_groups():
+        for group in paced(self._owned.all_groups()):
             with nullcontext() if self._is_stuck(group) else group.lock:  # lock-free: an overview reads single values
                 # It may have changed its protocol since; the successor has the same lock.
                 current = self._owned.find(group.group_id) if group.is_replaced else group
