@@ -14,6 +14,7 @@ import resource
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -111,6 +112,7 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     targets.START_TIMEOUT_S = WAIT_MS / 1000
     rows: dict[str, dict[str, Figures]] = {}
+    began = time.monotonic()
     with tempfile.TemporaryDirectory() as directory:
         server = start_zookeeper(Path(directory))
         try:
@@ -119,7 +121,7 @@ def main() -> None:
                     start = partial(_start, name, part, arguments.scale, server.connect)
                     for row, figures in PARTS[part](start, arguments.scale):
                         rows.setdefault(row, {})[name] = figures
-                        print(name, row, figures, file=sys.stderr)
+                        print(f"{time.monotonic() - began:4.0f} s", name, row, figures, file=sys.stderr)
         finally:
             server.stop()
     print(*_table(rows, names), sep="\n")

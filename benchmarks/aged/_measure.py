@@ -7,9 +7,10 @@ import multiprocessing
 import time
 from collections.abc import Callable
 from multiprocessing.connection import Connection as Pipe
+from pathlib import Path
 
 from benchmarks.beside import Figures, batch, check, connect, produce_request
-from benchmarks.targets import CLOCK, Target, children, cpu_seconds
+from benchmarks.targets import CLOCK, TICKS, Target, children, cpu_seconds
 from odradek.dev.polling import wait_until
 
 TOPIC = "bystander"
@@ -24,8 +25,9 @@ def until(condition: Callable[[], object], what: str) -> None:
 
 
 def used(target: Target) -> float:
-    """Processor seconds of the broker and its running helper processes."""
-    total = cpu_seconds(target.pid)
+    """Processor seconds of the broker and its helper processes, also those that have ended."""
+    fields = Path(f"/proc/{target.pid}/stat").read_text().rsplit(") ", 1)[1].split()
+    total = cpu_seconds(target.pid) + (int(fields[13]) + int(fields[14])) / TICKS
     for child in children(target.pid):
         with contextlib.suppress(OSError):
             total += cpu_seconds(child)

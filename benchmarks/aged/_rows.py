@@ -115,6 +115,7 @@ def recovery(start: Start, scale: float) -> Rows:
 
 def producers(start: Start, scale: float) -> Rows:
     with start({"producers-0": "producers"}, {}) as target:
+        yield "starting after a kill, 1 million producer ids", {"cpu": used(target)}
         _create(target, {"producers": 1})
         memory, directory = resident_mb(target.pid), target.directory / "data" / "producers-0"
         _configure(target, "producers", {"segment.bytes": "200"})
