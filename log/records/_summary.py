@@ -11,7 +11,7 @@ stands for theirs. It raises what `summarize` and the budget raise. `records` is
 
 `follow(data, at, until, offset, stop, epoch)` passes over the whole stored batches from position `at` on that have
 format 2, this leader epoch and the right checksum, lie in order from `offset` on, and end at or before position `until`
-and offset `stop`. It returns the position and the offset after them. With a CRC-32C instruction it releases the GIL.
+and offset `stop`. It returns the position and the offset after them. For small batches it may release the GIL.
 
 `split` and `follow` are None without the module; `broker.requests._produce.wire` describes the first. All arguments are
 positional.

@@ -519,7 +519,9 @@ static PyObject *scan(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
     return is_done ? as_batch(args[0], &found) : NULL;
 }
 
-/* The library's checksum needs the GIL for each batch, so `follow` uses the processor's instruction if there is one. */
+/* The library's checksum is faster, but needs the GIL for each call. So from the first small batch on, `follow` uses
+ * the processor's instruction, if there is one, and releases the GIL. */
+#define SMALL_BATCH_BYTES 8192
 #if defined(__x86_64__) && !defined(NO_CRC_INSTRUCTION)
 #include <nmmintrin.h>
 #define HAS_CRC_INSTRUCTION __builtin_cpu_supports("sse4.2")
@@ -560,9 +562,8 @@ static PyObject *follow(PyObject *module, PyObject *const *args, Py_ssize_t narg
     if (!as_number(args[1], &at) || !as_number(args[2], &until) || !as_number(args[3], &offset)
         || !as_number(args[4], &stop) || !as_number(args[5], &epoch) || PyObject_GetBuffer(args[0], &data, 0) < 0)
         return NULL;
-    const bool has_instruction = HAS_CRC_INSTRUCTION;
     until = until < 0 ? 0 : until < data.len ? until : data.len;
-    PyThreadState *thread = has_instruction && 0 <= at && until - at > 16384 ? PyEval_SaveThread() : NULL;
+    PyThreadState *thread = NULL;
     while (0 <= at && at <= until - HEADER_SIZE && 0 <= offset) {
         uint8_t *start = (uint8_t *)data.buf + at;
         int64_t first = read_fixed(start, 8), size = read_fixed(start + 8, 4) + LOG_OVERHEAD;
@@ -570,10 +571,12 @@ static PyObject *follow(PyObject *module, PyObject *const *args, Py_ssize_t narg
         if (first < offset || first >= stop || delta < 0 || delta >= stop - first || size < HEADER_SIZE
             || size > until - at || read_fixed(start + 12, 4) != epoch || start[16] != 2)
             break;
+        if (!thread && size < SMALL_BATCH_BYTES && until - at > 2 * SMALL_BATCH_BYTES && HAS_CRC_INSTRUCTION)
+            thread = PyEval_SaveThread();
         Scan found = {.header.crc = read_fixed(start + 17, 4) & UINT32_MAX};
-        if (has_instruction ? crc_by_instruction(start + ATTRIBUTES_OFFSET, start + size) != found.header.crc
-                            : !compare_checksum(PyModule_GetState(module), &(Py_buffer){.buf = start, .len = size}, &found)
-                                  || found.traits)
+        Py_buffer batch = {.buf = start, .len = size};
+        if (thread ? crc_by_instruction(start + ATTRIBUTES_OFFSET, start + size) != found.header.crc
+                   : !compare_checksum(PyModule_GetState(module), &batch, &found) || found.traits)
             break;
         at += size;
         offset = first + delta + 1;

@@ -19,7 +19,7 @@ COLD: Final = 2  # the next file bytes are not in the page cache; warm them else
 _GATHER_MAX = 64
 _CHUNK = 1 << 20
 _WRITE_BUDGET = 4 << 20
-_PROBE_STRIDE = 128 << 10
+_PROBE_STRIDE = _CHUNK  # the log has just read the range or looked at its pages
 _SMALL_RANGE = 8 << 10
 _SMALL_TOTAL = 64 << 10
 
@@ -34,7 +34,7 @@ class ShortFile(OSError):
 
 
 def in_page_cache(fd: int, position: int, size: int) -> bool:
-    """Whether a read of the range would not wait for the disk, as far as probing one byte every 128 KiB tells.
+    """Whether a read of the range would not wait for the disk, as far as probing one byte every MiB tells.
 
     A file system that cannot tell counts as cached.
     """
