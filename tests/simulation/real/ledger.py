@@ -329,3 +329,17 @@ def _consume(answer, position, found, checks_crcs):
 def _latest(records):
     table = dict(pair for _, pair in sorted(records.items()))
     return {key: value for key, value in table.items() if value is not None}
+
+
+SCRIPTS = {}
+"""Those of `compaction.py` and `repairs.py`, by name."""
+
+
+def script(function):
+    SCRIPTS[function.__name__] = function
+    return function
+
+
+def play(name, seed, directory):
+    with ledger(seed, directory) as site:
+        SCRIPTS[name](site)

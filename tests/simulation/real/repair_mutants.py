@@ -1,4 +1,4 @@
-"""For each rule of compaction and repair, a mutant that a script of `repairs` or the generated test must catch."""
+"""For each rule of compaction and repair, a mutant that a script or the generated test must catch."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from odradek.log.partition import _damage
 from odradek.log.partition._damage import damage_of
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
-from tests.simulation.real import drawn_damage, repairs
+from tests.simulation.real import compaction, drawn_damage, ledger, repairs
 
 MUTATIONS = Mutations()
 CAUGHT_BY = {}
@@ -31,24 +31,24 @@ CAUGHT_BY = {}
 def mutation(invariant, script=None):
     def add(plant):
         CAUGHT_BY[plant.__name__] = (
-            (partial(repairs.play, script.__name__), [0]) if script else (drawn_damage.play, range(20))
+            (partial(ledger.play, script.__name__), [0]) if script else (drawn_damage.play, range(20))
         )
         return MUTATIONS.add(invariant)(plant)
 
     return add
 
 
-@mutation(Invariant.ISOLATION, repairs.compaction_waits_for_an_absent_replica)
+@mutation(Invariant.ISOLATION, compaction.compaction_waits_for_an_absent_replica)
 def compaction_waits_for_nobody(patch):
     patch.setattr(_compaction, "_clean_offset", lambda *_: MAX_INT64)
 
 
-@mutation(Invariant.COMPACTION, repairs.a_tombstone_stays_while_another_replica_has_the_deleted_value)
+@mutation(Invariant.COMPACTION, compaction.a_tombstone_stays_while_another_replica_has_the_deleted_value)
 def having_a_tombstone_is_enough(patch):
     patch.setattr(Peers, "holding", lambda *_: None)
 
 
-@mutation(Invariant.ISOLATION, repairs.an_older_disk_revives_no_key)
+@mutation(Invariant.ISOLATION, compaction.an_older_disk_revives_no_key)
 def an_older_disk_goes_on_where_it_ends(patch):
     patch.setattr(Deletions, "are_missed", lambda *_: False)
 
@@ -112,7 +112,7 @@ def a_mix_takes_aborted_records_back(patch):
     patch.setattr(attempt, "outlived_aborts", lambda log, start, batches: {})
 
 
-@mutation(Invariant.ISOLATION, repairs.a_copy_knows_which_tombstones_its_source_has_removed)
+@mutation(Invariant.ISOLATION, compaction.a_copy_knows_which_tombstones_its_source_has_removed)
 def a_copy_inherits_no_record_of_removals(patch):
     patch.setattr(_deletions, "change_removals", lambda *_: None)
 

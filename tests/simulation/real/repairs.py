@@ -1,4 +1,4 @@
-"""Scripts for compaction beside an absent replica, and for repairs. A script raises `InvariantBroken`."""
+"""Scripts for repairs. A script raises `InvariantBroken`."""
 
 from __future__ import annotations
 
@@ -8,30 +8,19 @@ from types import SimpleNamespace
 
 from odradek.broker.replication._repair.attempt import Attempt
 from odradek.broker.replication._repair.peers import Peers
-from odradek.broker.replication.follower import _deletions
-from odradek.broker.replication.follower._deletions import Deletions
-from odradek.broker.replication.partition import Partition
 from odradek.controller.config import ControllerConfig
 from odradek.log._directory import State
-from odradek.log.errors import CorruptRecordError
 from odradek.log.management import _set_aside
-from odradek.log.partition._compacted import removals_of
 from odradek.log.partition._damage import Damage, damage_of, report_damage
 from odradek.log.records.batch import LOG_OVERHEAD
 from odradek.log.records.record import iter_records
-from odradek.network.protocol._replica_tags import MARK, GivenUp, GiveUp, HeldBack, carried, tags_of
+from odradek.network.protocol._replica_tags import GivenUp, GiveUp, carried, tags_of
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
-from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -39,219 +28,14 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 )
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real import files
+from tests.simulation.real.compaction import begin_with_keys_that_will_go, pause_cleaning, remove_the_keys, stored_keys
 from tests.simulation.real.crash_points import crash_in
-from tests.simulation.real.ledger import BROKERS, EVENTS, OFFSETS, TABLE, TRANSACTIONS, ledger
+from tests.simulation.real.ledger import BROKERS, EVENTS, OFFSETS, TABLE, TRANSACTIONS, script
 from tests.simulation.real.readers import fetch_request
 from tests.simulation.tiered.run import CONFIG as TIERED
 from tests.support import wire
 from tests.support.batches import iter_batches
 from tests.support.memory_store import MemoryStore
-
-SCRIPTS = {}
-
-
-def script(function):
-    SCRIPTS[function.__name__] = function
-    return function
-
-
-def play(name, seed, directory):
-    with ledger(seed, directory) as site:
-        SCRIPTS[name](site)
-
-
-# -- compaction --------------------------------------------------------------------------------------------------------
-
-
-def _begin_with_keys_that_will_go(site):
-    site.begin()
-    site.send(0, TABLE, (b"deleted", b"old"))
-    site.end(0)
-    site.send(1, TABLE, (b"aborted", b"never"))
-
-
-def _remove_the_keys(site):
-    site.end(1, commit=False)
-    site.send(1, TABLE, (b"deleted", None))
-    site.end(1)
-    site.compact()
-
-
-def _stored_keys(site, number):
-    return {bytes(each.key) for batch in iter_batches(site.content(number, TABLE)) for each in iter_records(batch)}
-
-
-def _pause_cleaning(site, *numbers):
-    for number in numbers:
-        site.cluster.brokers[number].server.log_manager.cleaner.manager.abort_and_pause(TABLE)
-
-
-def _held_back(site, number):
-    response = site.ask(number, DescribeLogDirsRequest(topics=[], unknown_tags=MARK), 4)
-    return {each.topic: each.absent for each in carried(response, HeldBack).partitions}
-
-
-@script
-def compaction_waits_for_an_absent_replica(site):
-    _begin_with_keys_that_will_go(site)
-    site.stop(3)
-    _remove_the_keys(site)
-    held = [_held_back(site, number) for number in (1, 2)]
-    site.stop(1)  # so the next leader has compacted as a follower
-    site.start(3, 1)
-    site.wait_in_sync()
-    site.check_reads(3)
-    assert [each[TABLE.topic] for each in held] == [[3], [3]]
-    assert _held_back(site, 2) == {}
-    site.compact()
-    assert not any({b"deleted", b"aborted"} & _stored_keys(site, number) for number in BROKERS)
-
-
-@script
-def a_tombstone_stays_while_another_replica_has_the_deleted_value(site):
-    _begin_with_keys_that_will_go(site)
-    _pause_cleaning(site, 3)
-    _remove_the_keys(site)
-    if b"deleted" not in _stored_keys(site, 1):
-        raise InvariantBroken(Invariant.COMPACTION, "a repair from broker 3 could revive the key")
-
-
-@script
-def an_older_disk_revives_no_key(site):
-    _begin_with_keys_that_will_go(site)
-    site.cluster.runtime.run_for(600)
-    site.stop(3)
-    earlier = site.cluster.disk.copy(site.cluster.brokers[3].directory)
-    site.start(3)
-    site.wait_in_sync()
-    _remove_the_keys(site)
-    site.compact()
-    assert b"deleted" not in _stored_keys(site, 1)
-    site.stop(3)
-    site.cluster.disk.put(site.cluster.brokers[3].directory, earlier)
-    site.start(3)
-    site.check_all()
-    site.wait(lambda: not site.files(3, TABLE, "*.salvaged"), Invariant.REPAIR)
-
-
-def _count_second_copies(site):
-    copies, copy_again = [], Deletions.copy_again
-    site.patch(Deletions, "copy_again", lambda *arguments: copies.append(1) or copy_again(*arguments))
-    return copies
-
-
-@script
-def a_killed_follower_of_a_compacted_log_fetches_only_what_it_lacks(site):
-    _begin_with_keys_that_will_go(site)
-    _remove_the_keys(site)
-    site.compact()
-    assert b"deleted" not in _stored_keys(site, 1)
-    copies = _count_second_copies(site)
-    site.commit("group")
-    site.kill(3)
-    site.write(4)
-    site.compact()
-    site.start(3)
-    site.check_all()
-    if copies:
-        raise InvariantBroken(Invariant.NO_SECOND_COPY, "no tombstone was missed")
-
-
-@script
-def a_copy_goes_on_under_another_leader_and_after_a_restart(site):
-    site.cluster.config = site.cluster.config | {"replica.fetch.max.bytes": "1"}
-    _begin_with_keys_that_will_go(site)
-    site.write(4)
-    _remove_the_keys(site)
-    site.compact()
-    copies, append = _count_second_copies(site), Partition.append_as_follower
-    site.stop(3)
-    site.wipe(3)
-
-    def append_one_batch(partition, records, **named):
-        is_held = partition.environment.broker_id == 3 and partition.topic_partition == TABLE
-        if is_held and partition.log.log_end_offset:
-            raise CorruptRecordError("not yet")
-        return append(partition, records, **named)
-
-    site.patch(Partition, "append_as_follower", append_one_batch)
-    site.start(3)
-    site.wait(lambda: site.log(3, TABLE) and site.log(3, TABLE).log_end_offset)
-    assert site.log(3, TABLE).log_end_offset < removals_of(site.log(2, TABLE), 0).removed_below
-    site.stop(1)
-    site.cluster.runtime.run_for(1_000)
-    site.stop(3)
-    site.patch(Partition, "append_as_follower", append)
-    site.start(3, 1)
-    site.check_all()
-    if copies:
-        raise InvariantBroken(Invariant.NO_SECOND_COPY, "the copy has begun again")
-
-
-@script
-def a_copy_knows_which_tombstones_its_source_has_removed(site):
-    _begin_with_keys_that_will_go(site)
-    site.cluster.runtime.run_for(600)
-    site.stop(3)
-    earlier = site.cluster.disk.copy(site.cluster.brokers[3].directory)
-    site.start(3)
-    site.wait_in_sync()
-    _remove_the_keys(site)
-    site.compact()
-    site.stop(2)
-    site.wipe(2)
-    site.start(2)
-    site.wait_in_sync()
-    site.patch(_deletions, "_is_stale", lambda *_: False)
-    site.stop(1, 3)
-    site.cluster.disk.put(site.cluster.brokers[3].directory, earlier)
-    site.start(3)
-    site.wait(lambda: 3 in site.cluster.state_of(TABLE).isr)
-    site.check_reads(3)
-
-
-@script
-def an_older_disk_revives_no_key_under_a_leader_that_keeps_no_record(site):
-    site.patch(Peers, "holding", lambda *_: None)
-    an_older_disk_revives_no_key(site)
-
-
-def _reassign(site, tp, replicas):
-    wanted = ReassignableTopic(name=tp.topic, partitions=[ReassignablePartition(replicas=replicas)])
-    request = AlterPartitionReassignmentsRequest(topics=[wanted], timeout_ms=3_000)
-    assert site.ask(1, request, 0).responses[0].partitions[0].error_code == 0
-
-
-@script
-def a_replica_that_is_added_again_revives_no_key(site):
-    """It was removed while its broker was down, so it still has its log."""
-    _begin_with_keys_that_will_go(site)
-    site.cluster.runtime.run_for(600)
-    site.stop(3)
-    _reassign(site, TABLE, [1, 2])
-    _remove_the_keys(site)
-    site.compact()
-    assert b"deleted" not in _stored_keys(site, 1)
-    site.start(3)
-    _reassign(site, TABLE, [1, 2, 3])
-    site.check_all()
-
-
-@script
-def a_cleaner_checkpoint_that_is_too_high_revives_no_key(site):
-    _begin_with_keys_that_will_go(site)
-    _pause_cleaning(site, 1)
-    _remove_the_keys(site)
-    log, manager = site.log(1, TABLE), site.cluster.brokers[1].server.log_manager.cleaner.manager
-    manager.update_position(log.parent_dir, TABLE, log.active_segment.base_offset)
-    manager.resume(TABLE)
-    site.compact()
-    site.compact()
-    site.check_reads(1)
-    assert b"deleted" not in _stored_keys(site, 1)
-
-
-# -- repairs -----------------------------------------------------------------------------------------------------------
 
 
 def _begin(site, steps=8, **events_config):
@@ -364,7 +148,7 @@ def _damage_a_commit_and_the_abort_after_it(site, *, is_commit_found):
     for number, commit in enumerate((True, False, True, True, True)):  # a segment each
         site.send(0, TABLE, (b"key %d" % number, site.rng.randbytes(300)))
         if not number:
-            _pause_cleaning(site, *BROKERS)
+            pause_cleaning(site, *BROKERS)
         site.end(0, commit)
     site.cluster.runtime.run_for(2_500)
     assert site.log(1, TABLE).local.segments.get(2) is not None
@@ -415,15 +199,15 @@ def a_repair_ends_if_the_cleaner_has_merged_the_damaged_segment(site):
 def a_repair_from_another_compaction_revives_no_key(site):
     """As beside Apache Kafka: the others have the deleted value and its tombstone, and do not say so."""
     site.patch(Peers, "holding", lambda *_: None)
-    _begin_with_keys_that_will_go(site)
+    begin_with_keys_that_will_go(site)
     site.send(0, TABLE, (b"kept", b"x" * 300))
     site.end(0)
     site.send(0, TABLE, (b"kept too", b"x" * 300))
     site.end(0)
-    _pause_cleaning(site, 2, 3)
-    _remove_the_keys(site)
+    pause_cleaning(site, 2, 3)
+    remove_the_keys(site)
     site.compact()
-    assert b"deleted" not in _stored_keys(site, 1)
+    assert b"deleted" not in stored_keys(site, 1)
     site.flip(1, TABLE, 0)
     site.check_all()
     site.compact()
@@ -434,7 +218,7 @@ def _end_compaction_while_replicas_differ(site, *uncompacted):
     """The second segment has only aborted records, so the others' first segment is whole and a gap follows it."""
     site.begin()
     site.send(0, TABLE, (b"kept", site.rng.randbytes(400)))
-    _pause_cleaning(site, *uncompacted)
+    pause_cleaning(site, *uncompacted)
     site.end(0)
     for key in range(2):
         site.send(1, TABLE, (b"aborted %d" % key, site.rng.randbytes(400)))
@@ -445,7 +229,7 @@ def _end_compaction_while_replicas_differ(site, *uncompacted):
         site.send(1, TABLE, (b"last %d" % key, site.rng.randbytes(400)))
         site.end(1)
         site.cluster.runtime.run_for(1_200)
-    assert [b"aborted 0" in _stored_keys(site, each) for each in BROKERS] == [each in uncompacted for each in BROKERS]
+    assert [b"aborted 0" in stored_keys(site, each) for each in BROKERS] == [each in uncompacted for each in BROKERS]
     policy = AlterableConfig(name="cleanup.policy", value="delete")
     resource = AlterConfigsResource(resource_type=2, resource_name=TABLE.topic, configs=[policy])
     assert site.ask(1, IncrementalAlterConfigsRequest(resources=[resource]), 1).responses[0].error_code == 0
@@ -488,7 +272,7 @@ def an_uncompacted_log_takes_no_compacted_range(site):
     _end_compaction_while_replicas_differ(site, 1)
     site.flip(1, TABLE, 2)
     site.check_all()
-    assert b"aborted 0" not in _stored_keys(site, 1)
+    assert b"aborted 0" not in stored_keys(site, 1)
 
 
 @script
@@ -536,7 +320,7 @@ def _lose_a_compacted_segment_silently(site, *numbers):
         site.send(0, TABLE, (b"key %d" % key, b"x" * 300))
         site.end(0)
     site.cluster.runtime.run_for(2_500)
-    _pause_cleaning(site, *BROKERS)
+    pause_cleaning(site, *BROKERS)
     for number in numbers:
         first = site.log(number, TABLE).segments[0]
         first.truncate_to(0)
@@ -565,10 +349,10 @@ def records_that_every_other_replica_lacks_are_salvaged(site):
 
 @script
 def records_that_another_replica_has_compacted_away_are_not_salvaged(site):
-    _begin_with_keys_that_will_go(site)
-    _pause_cleaning(site, 1)
+    begin_with_keys_that_will_go(site)
+    pause_cleaning(site, 1)
     site.write(8)
-    _remove_the_keys(site)
+    remove_the_keys(site)
     site.flip(1, TABLE, site.log(1, TABLE).segments[-2].base_offset)
     site.check_all()
     assert not site.files(1, TABLE, "*.salvaged")
@@ -577,13 +361,13 @@ def records_that_another_replica_has_compacted_away_are_not_salvaged(site):
 @script
 def damage_that_only_a_seal_shows_outlasts_a_loss_of_power(site):
     """The file is an older version of itself: all its batches are intact."""
-    _begin_with_keys_that_will_go(site)
-    _pause_cleaning(site, 1)
+    begin_with_keys_that_will_go(site)
+    pause_cleaning(site, 1)
     site.write(4)
     path = site.files(1, TABLE, "*.log")[0]
     older = path.read_bytes()
     site.cluster.brokers[1].server.log_manager.cleaner.manager.resume(TABLE)
-    _remove_the_keys(site)
+    remove_the_keys(site)
     site.compact()
     with _no_copies(site):
         site.overwrite(path, older)

@@ -7,9 +7,9 @@ import pytest
 
 from odradek.broker.assembly.handlers import import_handlers
 from tests.simulation.real import drawn_damage
-from tests.simulation.real.ledger import EVENTS, TABLE, ledger
+from tests.simulation.real.ledger import EVENTS, SCRIPTS, TABLE, ledger, play
 from tests.simulation.real.repair_mutants import CAUGHT_BY, MUTATIONS
-from tests.simulation.real.repairs import SCRIPTS, crash_in_a_repair, play
+from tests.simulation.real.repairs import crash_in_a_repair
 
 LONG = [pytest.mark.system, pytest.mark.long]
 SLOW = {
