@@ -17,6 +17,7 @@ from odradek.client._outgoing import Batch
 from odradek.client._routing import Channel, Failure, is_retriable, leader_of
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
+from odradek.log.producers._first_batches import REPEAT_MS
 from odradek.log.records.batch import increment_sequence
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
 
 _STORED = (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER)
 _TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
-_RECREATED_MS = 1_000
+_RECREATED_MS = 2 * REPEAT_MS
 _STATE_LOST = (
     ErrorCode.UNKNOWN_PRODUCER_ID,
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
