@@ -98,7 +98,7 @@ class Ballot:
 
     def verdict(self) -> Verdict:
         choice = self.choice
-        if wait := self._wait_for_reports(self._decisive() if choice.leader != NO_LEADER else self.silent):
+        if wait := self._wait_for_reports():
             return wait
         return choice if choice.leader == NO_LEADER else self._wait_for_last_leader(choice.leader) or choice
 
@@ -123,14 +123,13 @@ class Ballot:
 
     def unclean_wait(self) -> Verdict | None:
         """What an unclean election waits for, unless an operator asks for it."""
-        silent = self.silent
-        if wait := self._wait_for_reports(self._decisive() if self.choice.leader != NO_LEADER else silent):
+        if wait := self._wait_for_reports():
             return wait
         if self.choice.leader != NO_LEADER:
             return None
         if self.state.eligibility.is_restored and (left := self._left(BRIEF_WAIT_MS, self._running_ms)):
             return Verdict(awaited=self._absent, wait_ms=left)
-        hopes = tuple(each for each in silent if each in self.candidates)
+        hopes = tuple(each for each in self.silent if each in self.candidates)
         return Verdict(awaited=hopes) if hopes and not self._may_be_complete(self._heard) else None
 
     def fallback(self, *, is_forced: bool) -> int:
@@ -150,13 +149,14 @@ class Ballot:
     # -- waits ---------------------------------------------------------------------------------------------------------
 
     def _decisive(self) -> tuple[int, ...]:
-        """The silent replicas that could change a choice. Others than candidates count only if those may not do."""
-        if not self.is_disputed and (self._trusted or self._reliable_leader() is not None):
+        """The silent replicas that could change the result: all, unless the choice is a candidate that will do."""
+        is_chosen = self.choice.leader != NO_LEADER and not self.is_disputed
+        if is_chosen and (self._trusted or self._reliable_leader() is not None):
             return tuple(each for each in self.silent if each in self.candidates)
         return self.silent
 
-    def _wait_for_reports(self, silent: Iterable[int]) -> Verdict | None:
-        left = {each: ms for each in silent if (ms := self._left(BRIEF_WAIT_MS, self._asked_ms(each)))}
+    def _wait_for_reports(self) -> Verdict | None:
+        left = {each: ms for each in self._decisive() if (ms := self._left(BRIEF_WAIT_MS, self._asked_ms(each)))}
         return Verdict(awaited=tuple(left), wait_ms=min(left.values())) if left else None
 
     def _wait_for_last_leader(self, leader: int) -> Verdict | None:

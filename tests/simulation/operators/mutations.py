@@ -66,7 +66,7 @@ def a_lone_member_waits_for_a_second_candidate(patch: Patch) -> None:
 
 @mutation(Invariant.NO_NEEDLESS_WAIT)
 def a_silent_replica_is_awaited_for_ever(patch: Patch) -> None:
-    patch.setattr(Ballot, "_wait_for_reports", lambda self, _: Verdict(awaited=self.silent) if self.silent else None)
+    patch.setattr(Ballot, "_wait_for_reports", lambda self: Verdict(awaited=self.silent) if self.silent else None)
 
 
 if __name__ == "__main__":
