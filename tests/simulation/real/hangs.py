@@ -30,7 +30,8 @@ class Hang:
 
     def __init__(self, directory: str, calls: tuple[str, ...] | None, once: bool, delay_ms: int = 0) -> None:
         self.prefix, self.calls, self.once, self.delay_ms = directory + "/", calls, once, delay_ms
-        self.has_struck = False
+        self.struck: set[object] = set()
+        """The processes that have met it."""
         self.over = threads.Event()
 
 
@@ -53,9 +54,9 @@ class Hangs:
     def _call(self, name: str, call: Callable[..., Any], file: Any, *rest: Any, **named: Any) -> Any:
         task = self._cluster.runtime.current
         for hang in self._hangs[:] if task is not None and hasattr(task.process, "broker") else ():
-            is_meant = (hang.calls is None or name in hang.calls) and not (hang.once and hang.has_struck)
+            is_meant = (hang.calls is None or name in hang.calls) and not (hang.once and hang.struck)
             if is_meant and task.process.alive and f"{path_of_file(file)}/".startswith(hang.prefix):
-                hang.has_struck = True
+                hang.struck.add(task.process)
                 self.counts["slow calls" if hang.delay_ms else "hung calls"] += 1
                 hang.over.wait(hang.delay_ms / 1000 or None)
         return call(file, *rest, **named)
@@ -89,6 +90,8 @@ class Hangs:
                 "all disks are fast" if hang.delay_ms else f"{self._cluster.shown(hang.prefix)} responds"
             )
             self._hangs.remove(hang)
+            if hang.delay_ms and all(each.process in hang.struck for each in brokers):
+                self.counts["slow disks on all brokers"] += 1
             for broker in brokers:
                 broker.hangs -= 1
             hang.over.set()

@@ -11,6 +11,8 @@ import subprocess
 import sys
 from dataclasses import replace
 
+import pytest
+
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -51,6 +53,12 @@ def test_one_broker_that_syncs_every_record_survives_the_loss_of_power() -> None
 
 def test_brokers_go_on_while_their_disks_hang() -> None:
     assert "hung calls: " in simulate("1", "--hangs", "--only", "hang", "--seconds", "5")
+
+
+@pytest.mark.system
+@pytest.mark.long
+def test_brokers_go_on_while_all_their_disks_are_slow() -> None:
+    assert "slow disks on all brokers: " in simulate("1", "6", "--hangs", "--only", "hang", "--seconds", "5")
 
 
 def test_short_requests_run_inline_and_the_others_on_the_handler_pool() -> None:
