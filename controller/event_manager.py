@@ -150,21 +150,15 @@ class ControllerEventManager:
 
     def put(self, event: Event) -> None:
         """Enqueue; after `close` the event is preempted at once."""
-        with self._lock:
-            closed = self._closed
-            if not closed:
-                event.enqueued_ns = self._clock.monotonic_ns()
-                self._queue.append(event)
-        if closed:
-            event.preempt()
-        else:
-            self._worker.wake()
+        self._put(event, clears=False)
 
     def clear_and_put(self, event: Event) -> None:
         """Preempt everything that is queued and enqueue `event` alone."""
+        self._put(event, clears=True)
+
+    def _put(self, event: Event, *, clears: bool) -> None:
         with self._lock:
-            dropped = list(self._queue)
-            self._queue.clear()
+            dropped = [self._queue.popleft() for _ in range(len(self._queue))] if clears else ()
             closed = self._closed
             if not closed:
                 event.enqueued_ns = self._clock.monotonic_ns()

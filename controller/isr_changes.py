@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from odradek.controller._replica_reports import take_reports
 from odradek.controller.core import ControllerCore
 from odradek.controller.reassignment import Reassignment
-from odradek.controller.state_writes import is_applied
+from odradek.controller.state_writes import write_states
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.payloads import RECOVERED, RECOVERING, PartitionState
 from odradek.log.topic_partition import TopicPartition
@@ -87,32 +87,19 @@ class IsrChanges:
             elif wish.partition is not None:
                 writes[wish.partition] = self._successor(wish.partition, wish.state)
                 position[wish.partition] = number
-        for partition, written in self._write(writes).items():
+        results = write_states(self._core.context, self._core.zk, writes)
+        self.refresh([partition for partition, written in results.items() if written is Code.BAD_VERSION])
+        for partition, written in results.items():
             outcomes[position[partition]] = _written(partition, written)
-        known = [wish.partition for wish in wishes if wish.partition is not None]
-        for partition in writes:
-            outcome = outcomes[position[partition]]
-            if isinstance(outcome, PartitionState):
-                self._core.context.set_leadership(partition, outcome)
-        if known:
+            if isinstance(written, PartitionState):
+                self._core.context.set_leadership(partition, written)
+        if known := [wish.partition for wish in wishes if wish.partition is not None]:
             self._core.send_update_metadata(known)
         return _response(wishes, outcomes)
 
     def _successor(self, partition: TopicPartition, wanted: PartitionState) -> PartitionState:
         context = self._core.context
         return context.ballots.successor(partition, context.leadership[partition], wanted)
-
-    def _write(self, writes: Mapping[TopicPartition, PartitionState]) -> dict[TopicPartition, PartitionState | Code]:
-        """Write conditionally. A write that was applied although its answer was lost is recognised by its content."""
-        results = self._core.zk.set_partition_states(writes, self._core.fence)
-        refused = [partition for partition, result in results.items() if result is Code.BAD_VERSION]
-        if not refused:
-            return results
-        for partition, found in self._core.zk.partition_states(refused).items():
-            self._core.context.set_leadership(partition, found)
-            if is_applied(writes[partition], found):
-                results[partition] = found
-        return results
 
     def after_alter_partition(self, response: AlterPartitionResponse, version: int) -> None:
         """Once the answer is out: successful partitions may have completed their reassignment."""
@@ -181,7 +168,7 @@ class IsrChanges:
             return ErrorCode.FENCED_LEADER_EPOCH
         is_older = wanted.partition_epoch < current.partition_epoch
         # With the same ISR, a leader asks to drop the eligible replicas.
-        if _same_but_epochs(wanted, current) and (
+        if _content(wanted) == _content(current) and (
             is_older or self._successor(wish.partition, wanted).eligibility.replicas == current.eligibility.replicas
         ):
             return current
@@ -199,12 +186,8 @@ class IsrChanges:
         return None
 
 
-def _same_but_epochs(wanted: PartitionState, current: PartitionState) -> bool:
-    """A repeat of what was applied already; the order of the ISR counts."""
-    return _content(wanted) == _content(current)
-
-
 def _content(state: PartitionState) -> tuple[object, ...]:
+    """Equal for a repeat of what was applied already; the order of the ISR counts."""
     return state.leader, state.leader_epoch, state.isr, state.recovery_state
 
 

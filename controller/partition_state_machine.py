@@ -279,7 +279,8 @@ class PartitionStateMachine:
         remaining = list(partitions)
         # Only the controller writes these, so what it knows is what is there; if not, the expected versions do not fit.
         # Where it would give up it looks: in the midst of an upgrade leaders of old still write ISRs themselves.
-        known = self._known_states(remaining) if self._config.uses_alter_partition else {}
+        leadership = self._context.leadership if self._config.uses_alter_partition else {}
+        known = {partition: leadership[partition] for partition in remaining if partition in leadership}
         while remaining:
             unknown = [partition for partition in remaining if partition not in known]
             states = {**known, **self._current_states(unknown, results)} if unknown else known
@@ -342,10 +343,6 @@ class PartitionStateMachine:
         )
         if election._is_by_reports:
             self._batch._mark_chosen(partition, state)
-
-    def _known_states(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, PartitionState]:
-        leadership = self._context.leadership
-        return {partition: leadership[partition] for partition in partitions if partition in leadership}
 
     def _current_states(
         self, partitions: Iterable[TopicPartition], failures: Results

@@ -54,17 +54,11 @@ def assign_replicas(
     return _with_racks(racks, partitions, replication_factor, fixed_start_index, first_partition, chance)
 
 
-def _start(count: int, fixed: int | None, chance: Chance) -> tuple[int, int]:
-    if fixed is not None:
-        return fixed, fixed
-    return chance.randrange(count), chance.randrange(count)
-
-
 def _turns(
     count: int, partitions: int, fixed: int | None, first_partition: int, chance: Chance
 ) -> Iterator[tuple[int, int, int]]:
     """(partition, index of its leader, shift of its followers): leaders go round, and each round shifts by one more."""
-    start, shift = _start(count, fixed, chance)
+    start, shift = (chance.randrange(count), chance.randrange(count)) if fixed is None else (fixed, fixed)
     for partition in range(first_partition, first_partition + partitions):
         if partition > 0 and partition % count == 0:
             shift += 1

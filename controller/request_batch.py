@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import lru_cache, partial
 
 from odradek.controller import outgoing_requests
 from odradek.controller.broker_channels import BrokerChannels
@@ -21,7 +21,6 @@ from odradek.controller.zk.payloads import (
 )
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Doubt, Guidance, Standing, tags_of
-from odradek.network.protocol.message import Response
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState, LeaderAndIsrResponse
 from odradek.network.protocol.messages.stop_replica import StopReplicaResponse
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataResponse
@@ -197,34 +196,21 @@ class RequestBatch:
             version, self._config, self._context, broker, self._leader_and_isr[broker].values()
         )
 
-        def answered(response: Response) -> None:
-            assert isinstance(response, LeaderAndIsrResponse)
-            self._handlers.leader_and_isr(broker, response)
-
-        self._channels.send(broker, request, version, answered)
+        self._channels.send(broker, request, version, partial(self._handlers.leader_and_isr, broker))
 
     def _send_update_metadata(self, brokers: list[int]) -> None:
         version = self._config.update_metadata_version
-
-        def answered_by(broker: int) -> Callable[[Response], None]:
-            def answered(response: Response) -> None:
-                assert isinstance(response, UpdateMetadataResponse)
-                self._handlers.update_metadata(broker, response)
-
-            return answered
-
         for broker, request in outgoing_requests.update_metadata(
             version, self._config, self._context, brokers, list(self._update_metadata.values())
         ):
-            self._channels.send(broker, request, version, answered_by(broker))
+            self._channels.send(broker, request, version, partial(self._handlers.update_metadata, broker))
 
     def _send_stop_replica(self, broker: int) -> None:
         version = self._config.stop_replica_version
         partitions = self._stop_replica[broker]
         deleted = frozenset(partition for partition, state in partitions.items() if state.delete)
 
-        def answered(response: Response) -> None:
-            assert isinstance(response, StopReplicaResponse)
+        def answered(response: StopReplicaResponse) -> None:
             self._handlers.stop_replica(broker, response, deleted)
 
         for request in outgoing_requests.stop_replica(version, self._config, self._context, broker, partitions):

@@ -56,11 +56,8 @@ class TopicChanges:
         context = self._core.context
         context.topics = self._core.zk.topic_names()
         self.watch(sorted(context.topics))
-        self._take_in(self._core.zk.topics(sorted(context.topics)))
-        for partition in context.all_partitions():
-            if context.assignment(partition).being_reassigned:
-                context.reassigning.add(partition)
-        partitions = list(context.all_partitions())
+        partitions = self._take_in(self._core.zk.topics(sorted(context.topics)))
+        context.reassigning.update(each for each in partitions if context.assignment(each).being_reassigned)
         written = {}
         for partition, (state, zxid) in self._core.zk.partition_states_written(partitions).items():
             context.set_leadership(partition, state)

@@ -55,12 +55,7 @@ class ZnodeAccess:
 
     def read(self, path: str) -> tuple[bytes | None, Stat] | None:
         """Data and stat, or None if the znode does not exist. Arms the watch if a data handler is registered."""
-        response = self._one(GetData(path))
-        if response.code is Code.NO_NODE:
-            return None
-        stat = expect(response, path).stat
-        assert stat is not None
-        return response.data, stat
+        return self.read_all([path])[0]
 
     def read_all(self, paths: Sequence[str]) -> list[tuple[bytes | None, Stat] | None]:
         """`read` for many paths, pipelined."""

@@ -218,10 +218,10 @@ def controlled_shutdown_keeps_the_leaver_in_the_isr(patch: Patch) -> None:
 
 @mutation(Invariant.REPLICAS_RECOVER)
 def lost_answers_are_not_recognised(patch: Patch) -> None:
-    def write(self: IsrChanges, writes: Any) -> Any:
-        return self._core.zk.set_partition_states(writes, self._core.fence)
+    def write(context: Any, zk: Any, writes: Any) -> Any:
+        return zk.set_partition_states(writes, context.epoch_zk_version)
 
-    patch.setattr(isr_changes.IsrChanges, "_write", write)
+    patch.setattr(isr_changes, "write_states", write)
 
 
 @mutation(Invariant.LEADER_EPOCH)
