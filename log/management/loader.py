@@ -109,17 +109,15 @@ def open_log(
     except CorruptCheckpointError:
         _intact_entries(checkpoint)  # empties it; the loader takes the epochs from the batches
         epochs = LeaderEpochCache(checkpoint)
-    producers = _new_producer_state(tp, directory, env, producer_config)
-    segments = LogSegments()
-    loader = _Loader(directory, tp, config, env, options, segments, epochs, producers, producer_config)
-    loader.deleting = kind is DirectoryKind.DELETE
+    producer_config, is_deleting = producer_config or ProducerStateConfig(), kind is DirectoryKind.DELETE
+    loader = _Loader(directory, tp, config, env, options, epochs, producer_config, is_deleting)
     try:
         log_start, recovery_point, end = loader.load()
     except UnreadableError as error:  # where no check can lead past it, as in a swap file
         raise StorageError(str(error), parent) from error
-    local = LocalLog(directory, tp, config, segments, recovery_point, end, env)
+    local = LocalLog(directory, tp, config, loader.segments, recovery_point, end, env)
     stored_id = shared(_stored_topic_id(directory, parent))
-    log = PartitionLog(local, log_start, epochs, checkpoint, producers, stored_id)
+    log = PartitionLog(local, log_start, epochs, checkpoint, loader.producers, stored_id)
     # One that a process left behind, which was killed before it flushed anything, may never have been synced. The
     # checkpoints of a clean stop have synced the names of all.
     log.name_is_durable = not is_new and (options.clean or options.recovery_point > log_start)
@@ -146,39 +144,24 @@ def _stored_topic_id(directory: str, parent: str) -> bytes | None:
         return None
 
 
-def _new_producer_state(
-    tp: TopicPartition, directory: str, env: LogEnvironment, config: ProducerStateConfig | None
-) -> ProducerStateManager:
-    return ProducerStateManager(tp, directory, env.clock, config or ProducerStateConfig())
-
-
+@dataclass
 class _Loader:
     """One run over one directory. The methods stand in the order of the steps."""
 
-    def __init__(
-        self,
-        directory: str,
-        tp: TopicPartition,
-        config: LogConfig,
-        env: LogEnvironment,
-        options: LoadOptions,
-        segments: LogSegments,
-        epochs: LeaderEpochCache,
-        producers: ProducerStateManager,
-        producer_config: ProducerStateConfig | None,
-    ) -> None:
-        self.directory = directory
-        self.tp = tp
-        self.config = config
-        self.env = env
-        self.options = options
-        self.segments = segments
-        self.epochs = epochs
-        self.producers = producers
-        self.producer_config = producer_config
-        self.cuts = LoadingCuts(directory, config, env, segments, epochs, producers, options.recovery_point)
-        self.checks = LoadChecks(directory, config, env, segments, epochs)
-        self.deleting = False
+    directory: str
+    tp: TopicPartition
+    config: LogConfig
+    env: LogEnvironment
+    options: LoadOptions
+    epochs: LeaderEpochCache
+    producer_config: ProducerStateConfig
+    deleting: bool
+
+    def __post_init__(self) -> None:
+        directory, config, env, options, epochs = self.directory, self.config, self.env, self.options, self.epochs
+        self.segments, self.producers = LogSegments(), self._new_producer_state()
+        self.cuts = LoadingCuts(directory, config, env, self.segments, epochs, self.producers, options.recovery_point)
+        self.checks = LoadChecks(directory, config, env, self.segments, epochs)
         self.rebuilt_segment = False
         self.is_shortened = False
         self.stored_start, self._stored_epoch = _read_recorded_start(directory)
@@ -303,7 +286,7 @@ class _Loader:
             is_checked = is_flushed and not self.deleting  # the others will be recovered or removed
             if is_marked := is_checked and lacks_index(base, names):
                 begin_rebuild(self.directory, base)  # opening creates the missing files
-            segment = self._open_segment(base)
+            segment = open_segment(self.directory, base, self.config, self.env)
             self.segments.add(segment)
             if is_checked and following is not None:
                 self.checks.check_closed(segment, following, names)
@@ -312,8 +295,8 @@ class _Loader:
             if is_marked:
                 end_rebuild(self.directory, base)
 
-    def _open_segment(self, base_offset: int) -> LogSegment:
-        return open_segment(self.directory, base_offset, self.config, self.env)
+    def _new_producer_state(self) -> ProducerStateManager:
+        return ProducerStateManager(self.tp, self.directory, self.env.clock, self.producer_config)
 
     def _new_segment(self, base_offset: int) -> LogSegment:
         return open_segment(self.directory, base_offset, self.config, self.env, create=True)
@@ -324,10 +307,9 @@ class _Loader:
             try:
                 return step()
             except SegmentOffsetOverflowError as overflow:
-                segment = next((s for s in self.segments if s.base_offset == overflow.base_offset), None)
                 base = overflow.base_offset
                 logger.warning("%s: splitting segment %d: %s", self.tp, base, overflow)
-                if segment is not None:
+                if (segment := self.segments.get(base)) is not None:
                     segment.close_handles()
                 unseal(self.directory, [base])
                 if len(split_overflowed_segment(self.directory, base)) < 2:
@@ -398,7 +380,7 @@ class _Loader:
         """Rebuild the segment's indexes; False if it was damaged, and has been cut."""
         self.rebuilt_segment = True
         unseal(self.directory, [segment.base_offset])
-        producers = _new_producer_state(self.tp, self.directory, self.env, self.producer_config)
+        producers = self._new_producer_state()
         rebuild_producer_state(
             producers,
             self.segments,

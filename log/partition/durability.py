@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from odradek.log._disk import watched
 from odradek.log.errors import (
@@ -16,9 +15,6 @@ from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.partition.base import LogBase
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
-
-if TYPE_CHECKING:
-    pass
 
 _BITS_OF_CHARACTER = 6
 

@@ -7,7 +7,6 @@ log start offset <= local log start offset <= high watermark
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING
 
 from odradek.log.errors import (
     LogError,
@@ -15,9 +14,6 @@ from odradek.log.errors import (
 )
 from odradek.log.partition.base import LogBase
 from odradek.log.partition.offset_metadata import LogOffsetMetadata, LogOffsetSnapshot
-
-if TYPE_CHECKING:
-    pass
 
 logger = logging.getLogger("log.partition_log")
 
