@@ -10,7 +10,7 @@ replica's id: consumers may ask; 4 flexible.
 from __future__ import annotations
 
 from odradek.broker.replication._leader.partition_reads import epoch_end_offset
-from odradek.broker.replication._repair.compaction import holding_of
+from odradek.broker.replication._repair.compaction import summary_of
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
@@ -52,7 +52,7 @@ def handle(call: Call[OffsetForLeaderEpochRequest]) -> OffsetForLeaderEpochRespo
         for asked in topic.partitions:
             answer, tp = EpochEndOffset(partition=asked.partition), TopicPartition(topic.topic, asked.partition)
             if everything and is_tagged(call.request):
-                answer.unknown_tags = tags_of(holding_of(call.broker.replica_manager.log_manager, partitions, tp))
+                answer.unknown_tags = tags_of(summary_of(call.broker.replica_manager.log_manager, partitions, tp))
             if not allowed:
                 answer.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
             else:

@@ -91,7 +91,7 @@ def make_replica_manager(
     set_aside = metrics.meter("kafka.server", "ReplicaManager", "RecordsSetAsidePerSec").mark
     peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap), clock)
     on_committed = delayed.fetch.check_and_complete
-    side = FollowerSide(partitions, traffic, config.version, on_committed, rebuilds, report, set_aside, peers.holding)
+    side = FollowerSide(partitions, traffic, config.version, on_committed, rebuilds, report, set_aside, peers.summary)
     selector_class = config.get_optional_str("replica.selector.class")
     manager = ReplicaManager(
         config,

@@ -167,7 +167,7 @@ class RoleChanges:
         followers: list[_Change] = []
         for topic_id, tp, state in part.states:
             try:
-                change = self._classify(tp, topic_id, state, errors)
+                change = self._classify(tp, topic_id, state)
                 if (partition := manager.partitions.get(tp)) is not None:
                     if takes_reports and len(state.replicas) > 1:
                         part.asked.append(partition)
@@ -176,7 +176,8 @@ class RoleChanges:
             except Exception as error:
                 errors[(topic_id, tp)] = self._take_out(tp, error)
                 continue
-            if change is not None:
+            errors[(topic_id, tp)] = change if isinstance(change, ErrorCode) else ErrorCode.NONE
+            if isinstance(change, _Change):
                 (leaders if self._leads(change) else followers).append(change)
         part.leaders, part.newly_led = self._make_leaders(leaders, errors)
         new_followers = self._make_followers(followers, errors, takes_reports)
@@ -224,48 +225,34 @@ class RoleChanges:
         logger.warning("%s: declining to lead, since this replica may have lost records", partition.topic_partition)
         return False
 
-    def _classify(
-        self,
-        tp: TopicPartition,
-        topic_id: bytes,
-        state: LeaderAndIsrPartitionState,
-        errors: dict[tuple[bytes, TopicPartition], ErrorCode],
-    ) -> _Change | None:
+    def _classify(self, tp: TopicPartition, topic_id: bytes, state: LeaderAndIsrPartitionState) -> _Change | ErrorCode:
+        """The change of role that the state asks for, or else its result."""
         manager = self._manager
-        key = (topic_id, tp)
         slot = manager.partitions.slots.get(tp)
         if isinstance(slot, OfflineSlot):
-            errors[key] = ErrorCode.KAFKA_STORAGE_ERROR
-            return None
-        if slot is None:
-            slot = manager.add_partition(tp)
-        partition = slot
+            return ErrorCode.KAFKA_STORAGE_ERROR
+        partition = slot or manager.add_partition(tp)
         has_id, loaded = topic_id != ZERO_UUID, manager.log_manager.get_log(tp) if partition.log is None else None
         if has_id and loaded is not None and loaded.correct_topic_id(topic_id):
             logger.warning("%s: corrected a damaged character in partition.metadata", tp)
         known_id = partition.known_topic_id()
         if has_id and known_id is not None and known_id != topic_id:
             logger.error("%s: the topic id from the controller does not match the log's topic id", tp)
-            errors[key] = ErrorCode.INCONSISTENT_TOPIC_ID
-        elif state.leader_epoch > partition.leader_epoch:
+            return ErrorCode.INCONSISTENT_TOPIC_ID
+        if state.leader_epoch > partition.leader_epoch:
             if manager.broker_id in state.replicas:
-                errors[key] = ErrorCode.NONE
                 return _Change(partition, state, topic_id)
             logger.warning("ignoring LeaderAndIsr for %s: this broker is not among the replicas %s", tp, state.replicas)
-            errors[key] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        elif state.leader_epoch < partition.leader_epoch:
-            errors[key] = ErrorCode.STALE_CONTROLLER_EPOCH
-        elif has_id and known_id is None:
+            return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        if state.leader_epoch < partition.leader_epoch:
+            return ErrorCode.STALE_CONTROLLER_EPOCH
+        if has_id and known_id is None:
             partition.assign_topic_id(topic_id)
-            if not partition.is_leader:
-                manager.fetchers.update_topic_ids({tp: topic_id})
-            errors[key] = ErrorCode.NONE
-        elif not has_id and known_id is not None and not partition.is_leader:
-            manager.fetchers.update_topic_ids({tp: None})
-            errors[key] = ErrorCode.NONE
-        else:
-            errors[key] = ErrorCode.STALE_CONTROLLER_EPOCH
-        return None
+        elif has_id or known_id is None or partition.is_leader:
+            return ErrorCode.STALE_CONTROLLER_EPOCH
+        if not partition.is_leader:
+            manager.fetchers.update_topic_ids({tp: topic_id if has_id else None})
+        return ErrorCode.NONE
 
     def _make_leaders(
         self, changes: list[_Change], errors: dict[tuple[bytes, TopicPartition], ErrorCode]
@@ -363,7 +350,7 @@ class RoleChanges:
         manager = self._manager
         with manager.partitions.state_change_lock:
             if is_of_older_controller(request, manager.controller_epoch):
-                self._stop_idle_fetchers()
+                manager.fetchers.shutdown_idle_threads()
                 return StopReplicaResponse(error_code=ErrorCode.STALE_CONTROLLER_EPOCH)
             manager.controller_epoch = request.controller_epoch
             errors: dict[TopicPartition, ErrorCode] = {}
@@ -409,7 +396,7 @@ class RoleChanges:
         for tp, (leader_epoch, delete) in accepted.items():
             if delete and errors[tp] is ErrorCode.NONE:
                 on_stopped(tp, leader_epoch)
-        self._stop_idle_fetchers()
+        self._manager.fetchers.shutdown_idle_threads()
 
     def _stop(self, accepted: dict[TopicPartition, tuple[int, bool]], errors: dict[TopicPartition, ErrorCode]) -> None:
         manager = self._manager
@@ -427,9 +414,6 @@ class RoleChanges:
                 logger.error("%s: cannot %s", tp, "delete its log" if delete else "stop", exc_info=error)
                 errors[tp] = _code_of(error)
         manager.forget_topics({tp.topic for tp, (_, delete) in accepted.items() if delete})
-
-    def _stop_idle_fetchers(self) -> None:
-        self._manager.fetchers.shutdown_idle_threads()
 
 
 def _is_alone(state: LeaderAndIsrPartitionState) -> bool:

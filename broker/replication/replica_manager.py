@@ -149,7 +149,7 @@ class ReplicaManager:
             self._checkpoint(path)
 
     def _checkpoint(self, path: str) -> None:
-        self.high_watermarks._write_in([path], self.partitions.online())
+        self.high_watermarks.write(self.partitions.online(), path)
         self.doubts.store_losses(path)
         for partition in self.partitions.online():
             log, is_due = partition.log, partition.replica.acknowledged.is_marked or partition.is_under_min_isr

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
@@ -20,38 +21,18 @@ FUTURE_REPLICA_ID = -3
 NO_RECORD_ERRORS: Sequence[Any] = ()
 
 
+@dataclass(slots=True, eq=False)
 class PartitionAppendResult:
     """Outcome of one partition of an append. Offsets are -1 when nothing was appended."""
 
-    __slots__ = (
-        "base_offset",
-        "conversion",
-        "error",
-        "error_message",
-        "last_offset",
-        "log_append_time_ms",
-        "log_start_offset",
-        "record_errors",
-    )
-
-    def __init__(
-        self,
-        error: ErrorCode,
-        base_offset: int = -1,
-        last_offset: int = -1,
-        log_append_time_ms: int = -1,
-        log_start_offset: int = -1,
-        record_errors: Sequence[Any] = NO_RECORD_ERRORS,
-        error_message: str | None = None,
-    ) -> None:
-        self.error = error
-        self.conversion: Conversion | None = None
-        self.base_offset = base_offset
-        self.last_offset = last_offset
-        self.log_append_time_ms = log_append_time_ms
-        self.log_start_offset = log_start_offset
-        self.record_errors = record_errors
-        self.error_message = error_message
+    error: ErrorCode
+    base_offset: int = -1
+    last_offset: int = -1
+    log_append_time_ms: int = -1
+    log_start_offset: int = -1
+    record_errors: Sequence[Any] = NO_RECORD_ERRORS
+    error_message: str | None = None
+    conversion: Conversion | None = None
 
     def __repr__(self) -> str:
         return f"PartitionAppendResult({self.error.name}, {self.base_offset}..{self.last_offset})"

@@ -12,8 +12,8 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | partitions of UpdateMetadata         | `Standing`, if there is no leader or an eligible replica       |
 | Metadata request                     | empty: the client takes `Standing`                             |
 | partitions of its response           | `Standing`, as in UpdateMetadata                               |
-| OffsetForLeaderEpoch request         | empty: the broker takes `Holding`                              |
-| partitions of its response           | `Holding`, also from a follower                                |
+| OffsetForLeaderEpoch request         | empty: the broker takes `LogSummary`                           |
+| partitions of its response           | `LogSummary`, also from a follower                             |
 | DescribeLogDirs request              | empty: the client takes `HeldBack`                             |
 | its response                         | `HeldBack`                                                     |
 | DeleteRecords request without topics | `GiveUp`                                                       |
@@ -150,7 +150,7 @@ class Offsets(Struct):
     """The offset after the last."""
 
 
-class Holding(Message, flexible=0):
+class LogSummary(Message, flexible=0):
     """From one replica to another, about its log."""
 
     clean_offset: int = int64()

@@ -18,30 +18,32 @@ from odradek.log.management.manager import LogManager
 from odradek.log.partition._compacted import removals_of
 from odradek.log.partition._damage import damage_of, stored_from
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import HeldPartition, Holding, Offsets
+from odradek.network.protocol._replica_tags import HeldPartition, LogSummary, Offsets
 
 
-def holding_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> Holding:
+def summary_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> LogSummary:
     """What this broker tells another replica.
 
     A damaged log counts as not compacted, since its repair may bring older values back.
     """
     log = logs.get_log(tp)
     if log is None or not logs.env.disks[log.parent_dir].responds:
-        return Holding(is_readable=False)
+        return LogSummary(is_readable=False)
     damage = [Offsets(start=each.first_offset, end=each.last_offset + 1) for each in damage_of(log)]
-    holding = Holding(clean_offset=-1 if logs.cleaner is None else log.log_start_offset, damage=damage, size=log.size)
+    summary = LogSummary(
+        clean_offset=-1 if logs.cleaner is None else log.log_start_offset, damage=damage, size=log.size
+    )
     try:
         cleaned = logs.first_dirty_offset(log)
         removals = removals_of(log, cleaned)
     except StorageError:
-        return Holding(is_readable=False)
+        return LogSummary(is_readable=False)
     if logs.cleaner is not None and log.config.compact and not damage and partitions.availability.obstacle(tp) is None:
-        holding.clean_offset = max(holding.clean_offset, cleaned)
-    holding.removed_below = max(removals.removed_below, removals.cleaning_below)
-    holding.unknown_below, holding.settled_below = removals.unknown_below, max(cleaned, *removals)
-    holding.stored_from = first if (first := stored_from(log)) < log.log_end_offset else MAX_INT64
-    return holding
+        summary.clean_offset = max(summary.clean_offset, cleaned)
+    summary.removed_below = max(removals.removed_below, removals.cleaning_below)
+    summary.unknown_below, summary.settled_below = removals.unknown_below, max(cleaned, *removals)
+    summary.stored_from = first if (first := stored_from(log)) < log.log_end_offset else MAX_INT64
+    return summary
 
 
 def removable_below(partitions: Partitions, peers: Peers, tp: TopicPartition) -> int:
@@ -61,10 +63,10 @@ def _clean_offset(partition: Partition, peers: Peers, broker: int, committed: in
     if broker not in peers.isr(partition):
         return 0
     try:
-        holding = peers.holding(partition, broker)
+        summary = peers.summary(partition, broker)
     except NO_ANSWER:
         return 0
-    return committed if holding is None or holding.clean_offset < 0 else holding.clean_offset
+    return committed if summary is None or summary.clean_offset < 0 else summary.clean_offset
 
 
 def held_back(logs: LogManager, partitions: Partitions, peers: Peers) -> Iterator[HeldPartition]:

@@ -16,7 +16,7 @@ from odradek.log.files._batch_scan import first_offset_of
 from odradek.log.management._splice import Batch
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._stored_checks import shows_compaction
-from odradek.network.protocol._replica_tags import Holding
+from odradek.network.protocol._replica_tags import LogSummary
 from odradek.network.protocol.errors import ErrorCode
 
 UNREADABLE = (*NO_ANSWER, CorruptRecordError)
@@ -70,7 +70,7 @@ class Copies:
         self.unreached: dict[str, None] = {}
         for broker in others:
             try:
-                holding = peers.holding(partition, broker) or Holding(clean_offset=-1)
+                summary = peers.summary(partition, broker) or LogSummary(clean_offset=-1)
             except NO_ANSWER:
                 self.unreached[f"broker {broker}"] = None
             else:
@@ -79,10 +79,10 @@ class Copies:
                     partial(peers.batches, partition, broker),
                     broker in isr,
                     broker == partition.leader_id,
-                    holding.clean_offset >= 0,
-                    [range(each.start, each.end) for each in holding.damage],
-                    holding.stored_from,
-                    holding.size,
+                    summary.clean_offset >= 0,
+                    [range(each.start, each.end) for each in summary.damage],
+                    summary.stored_from,
+                    summary.size,
                 )
                 self.replicas.append(copy)
         self.store: list[Copy] = []

@@ -14,7 +14,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
 from odradek.network.client.connection import Connection, ConnectionFailed
-from odradek.network.protocol._replica_tags import MARK, Holding, carried
+from odradek.network.protocol._replica_tags import MARK, LogSummary, carried
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.protocol.messages.offset_for_leader_epoch import (
@@ -59,7 +59,7 @@ class Peers:
         known = self._cache.partition_state(*partition.topic_partition)
         return () if known is None else tuple(known.isr)
 
-    def holding(self, partition: Partition, broker: int) -> Holding | None:
+    def summary(self, partition: Partition, broker: int) -> LogSummary | None:
         """None from Apache Kafka and earlier releases. Raises `NO_ANSWER`, also if it cannot read its log."""
         version, (topic, number) = (
             self._config.version.offset_for_leader_epoch_request_version,
@@ -70,10 +70,10 @@ class Peers:
         asked = OffsetForLeaderTopic(topic=topic, partitions=[OffsetForLeaderPartition(partition=number)])
         request = OffsetForLeaderEpochRequest(replica_id=self._config.broker_id, topics=[asked], unknown_tags=MARK)
         with self._connection(broker) as connection:
-            holding = carried(connection.call(request, version).topics[0].partitions[0], Holding)
-        if holding is not None and not holding.is_readable:
+            summary = carried(connection.call(request, version).topics[0].partitions[0], LogSummary)
+        if summary is not None and not summary.is_readable:
             raise ApiError(ErrorCode.REPLICA_NOT_AVAILABLE)
-        return holding
+        return summary
 
     def batches(self, partition: Partition, broker: int, offsets: range) -> Batches:
         """See `Copy.read`. Raises `NO_ANSWER`, also at its high watermark, and `CorruptRecordError`.

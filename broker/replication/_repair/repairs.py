@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import threading
+from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
@@ -91,9 +92,8 @@ class Repairs:
         self._partitions = partitions
         self._peers = peers
         self._failures = News(clock)
-        self._lock = threading.Lock()
-        self._asked: list[tuple[GiveUp, Callable[[GivenUp], None]]] = []
-        """Each holds up a connection, which bounds them."""
+        self._asked: deque[tuple[GiveUp, Callable[[GivenUp], None]]] = deque()
+        """Each holds up a connection, which bounds them. Lock-free: only the thread of the repairs takes any."""
         self._checks: dict[TopicPartition, Checks] = {}  # only for the thread of the repairs
         self._resignations = _Rounds("damaged-leaders", self._resign, clock, workers)
         self._repairs = _Rounds("replica-repair", self._repair, clock, workers)
@@ -109,10 +109,8 @@ class Repairs:
 
     def give_up(self, asked: GiveUp, respond: Callable[[GivenUp], None]) -> None:
         """Does not block. Only the leader gives offsets up; the other replicas then repair theirs from it."""
-        tp = TopicPartition(asked.topic, asked.partition)
-        with self._lock:
-            self._asked.append((asked, respond))
-        self._repairs.add(tp)
+        self._asked.append((asked, respond))
+        self._repairs.add(TopicPartition(asked.topic, asked.partition))
 
     def shutdown(self) -> None:
         self._peers.close()
@@ -140,18 +138,19 @@ class Repairs:
     def _has_better_replica(self, partition: Partition, damaged_offsets: int) -> bool:
         for broker in (each for each in self._peers.others(partition) if each in partition.isr_state.isr):
             with suppress(*NO_ANSWER):
-                holding = self._peers.holding(partition, broker)
-                if holding is not None and sum(each.end - each.start for each in holding.damage) < damaged_offsets:
+                summary = self._peers.summary(partition, broker)
+                if summary is not None and sum(each.end - each.start for each in summary.damage) < damaged_offsets:
                     return True
         return False
 
     def _repair(self, tp: TopicPartition) -> bool:
-        while (asked := self._next_asked()) is not None:
+        while self._asked:
+            asked, respond = self._asked.popleft()
             outcome = GivenUp(error_code=ErrorCode.UNKNOWN_SERVER_ERROR)
             try:
-                outcome = self._give_up(asked[0])
+                outcome = self._give_up(asked)
             finally:
-                asked[1](outcome)
+                respond(outcome)
         partition = self._partitions.get(tp)
         log = None if partition is None else partition.log
         if partition is None or log is None or not _needs_repair(partition):
@@ -171,10 +170,6 @@ class Repairs:
             if self._failures.is_new(tp, type(error)):
                 logger.warning("%s: cannot be repaired yet; retrying: %s", tp, error)
         return False  # the next round sees whether something is left
-
-    def _next_asked(self) -> tuple[GiveUp, Callable[[GivenUp], None]] | None:
-        with self._lock:
-            return self._asked.pop(0) if self._asked else None
 
     def _give_up(self, asked: GiveUp) -> GivenUp:
         partition, outcome = self._partitions.get(TopicPartition(asked.topic, asked.partition)), GivenUp()

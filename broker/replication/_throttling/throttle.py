@@ -8,7 +8,7 @@ Nothing is delayed here: leader and follower ask ``is_exceeded`` and leave parti
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from odradek.broker.quotas.rates import SimpleRate, Window
@@ -83,27 +83,23 @@ class ReplicationThrottles:
 
         self.leader = quota("leader", "LeaderReplication")
         self.follower = quota("follower", "FollowerReplication")
+        self._sides = {"leader": self.leader, "follower": self.follower}
 
     def on_broker_config(self) -> None:
         """Take the rates from the broker's configs as they are now."""
-        self._each(lambda side, quota: quota.set_limit(self._config.get_int(_rate_key(side))))
+        for side, quota in self._sides.items():
+            quota.set_limit(self._config.get_int(_rate_key(side)))
 
     def on_topic_config(self, topic: str, overrides: Mapping[str, str]) -> None:
         """Take the throttled replicas on this broker from all overrides of a topic."""
 
-        def follow(side: str, quota: ReplicationQuota) -> None:
+        for side, quota in self._sides.items():
             text = overrides.get(f"{side}.replication.throttled.replicas", "")
             quota.set_partitions(topic, throttled_partitions(text, self._config.broker_id))
-
-        self._each(follow)
 
     def forget(self, topic: str) -> None:
         """It is deleted, which takes its configs along without telling anybody."""
         self.on_topic_config(topic, {})
-
-    def _each(self, action: Callable[[str, ReplicationQuota], None]) -> None:
-        action("leader", self.leader)
-        action("follower", self.follower)
 
 
 def throttled_partitions(text: str, broker_id: int) -> frozenset[int] | None:

@@ -10,11 +10,9 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
 from dataclasses import dataclass
 
 from odradek.broker.replication.follower._truncation import Truncation
-from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.partition import Partition
 from odradek.log.management._splice import record_lost_front
 from odradek.log.partition.partition_log import PartitionLog
@@ -29,12 +27,9 @@ def is_questionable(log: PartitionLog) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class FollowerCuts:
-    """Used under the fetcher's lock. Methods raise what `leader` and the log raise."""
+    """Used under the fetcher's lock. Methods raise what the leader and the log raise."""
 
-    leader: LeaderEndpoint
     truncation: Truncation
-    on_set_aside: Callable[[int], None]
-    """Gets the number of offsets that were given up although no retention or DeleteRecords asked for it."""
 
     def start_over(self, partition: Partition, log: PartitionLog, leader_start: int, recorded_start: int) -> None:
         """The leader's log starts after this one ends. `recorded_start` is negative unless it differs from that."""
@@ -44,7 +39,7 @@ class FollowerCuts:
         )
         if recorded_start >= 0 and max(recorded_start, log.local_log_start_offset) < end:
             logger.error("%s: the leader cannot show that these records were deleted, so they are set aside", tp)
-            self.on_set_aside(end - max(recorded_start, log.local_log_start_offset))
+            self.truncation.on_set_aside(end - max(recorded_start, log.local_log_start_offset))
             partition.truncate_fully_and_start_at(leader_start, salvages=True)
         else:
             partition.truncate_fully_and_start_at(leader_start)
@@ -107,7 +102,6 @@ class FollowerCuts:
         if config.retention_ms < 0 or oldest < 0:
             return False
         # Retention goes by a segment's file where records have no timestamps, so finding no newer one proves nothing.
-        first_dated, first_kept = (
-            self.leader.offset(partition.topic_partition, each, partition.leader_epoch) for each in (0, oldest)
-        )
+        leader, tp = self.truncation.leader, partition.topic_partition
+        first_dated, first_kept = (leader.offset(tp, each, partition.leader_epoch) for each in (0, oldest))
         return first_dated == leader_start and first_kept >= log.log_start_offset

@@ -25,7 +25,7 @@ from odradek.log.partition._notes import CatchUp
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._stored_checks import is_complete
 from odradek.log.records.batch import Buffer
-from odradek.network.protocol._replica_tags import Holding
+from odradek.network.protocol._replica_tags import LogSummary
 
 logger = logging.getLogger("broker.replication.follower.fetcher")
 
@@ -34,7 +34,7 @@ logger = logging.getLogger("broker.replication.follower.fetcher")
 class Deletions:
     """Used under the fetcher's lock. Methods raise what `ask` and the log raise."""
 
-    ask: Callable[[Partition, int], Holding | None]
+    ask: Callable[[Partition, int], LogSummary | None]
     truncation: Truncation
 
     def are_missed(self, partition: Partition, log: PartitionLog, records: Buffer, high_watermark: int) -> bool:
@@ -77,7 +77,7 @@ class Deletions:
         return True
 
 
-def _has_removed(partition: Partition, log: PartitionLog, way: CatchUp, told: Holding | None) -> bool:
+def _has_removed(partition: Partition, log: PartitionLog, way: CatchUp, told: LogSummary | None) -> bool:
     """Unless the follower has missed a removal, it takes over the leader's record."""
     end = log.log_end_offset
     if told is None or told.unknown_below < 0:

@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from odradek.broker.config.versions import MetadataVersion
+from odradek.broker.replication._repair.peers import NO_ANSWER
 from odradek.broker.replication._replica.state import may_fetch
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
@@ -35,7 +36,7 @@ from odradek.log._disk import awaited
 from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Holding
+from odradek.network.protocol._replica_tags import LogSummary
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -84,7 +85,7 @@ class FollowerSide:
     rebuilds: Rebuilds | None = None
     report: Callable[[Partition], None] = lambda partition: None
     on_set_aside: Callable[[int], None] = lambda offsets: None
-    ask: Callable[[Partition, int], Holding | None] = lambda partition, broker: None
+    ask: Callable[[Partition, int], LogSummary | None] = lambda partition, broker: None
 
 
 class ReplicaFetcher:
@@ -112,7 +113,7 @@ class ReplicaFetcher:
         self._on_high_watermark = side.on_high_watermark
         self._rebuilds = side.rebuilds
         self._truncation = Truncation(leader, side.report, side.on_set_aside)
-        self._cuts = FollowerCuts(leader, self._truncation, side.on_set_aside)
+        self._cuts = FollowerCuts(self._truncation)
         self._deletions = Deletions(side.ask, self._truncation)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._failed = failed
@@ -257,7 +258,7 @@ class ReplicaFetcher:
         answers: Mapping[TopicPartition, EpochEndOffset | ErrorCode]
         try:
             answers = self._leader.epoch_end_offsets(asked)
-        except (OSError, ApiError, ProtocolError) as error:
+        except NO_ANSWER as error:
             self._log_failure("requesting leader epoch end offsets", error)
             answers = dict.fromkeys(asked, ErrorCode.NETWORK_EXCEPTION)
         with self._lock:
@@ -276,7 +277,7 @@ class ReplicaFetcher:
         answers: Mapping[TopicPartition, int | ErrorCode] = {}
         try:
             answers = self._leader._offsets(asked, EARLIEST)
-        except (OSError, ApiError, ProtocolError) as error:
+        except NO_ANSWER as error:
             self._log_failure("listing offsets", error)
         with self._lock:
             for tp, epoch in asked.items():
@@ -317,16 +318,8 @@ class ReplicaFetcher:
             self._delay(tp)
             return
         done = target.completed or self._truncates_on_fetch
-        log = partition.log or log
-        latest = log.latest_epoch
-        self._states.put_last(
-            tp,
-            state.with_(
-                fetch_offset=min(target.offset, log.log_end_offset),
-                state=ReplicaState.FETCHING if done else ReplicaState.TRUNCATING,
-                last_fetched_epoch=-1 if latest is None else latest,
-            ),
-        )
+        log, phase = partition.log or log, ReplicaState.FETCHING if done else ReplicaState.TRUNCATING
+        self._restart_at(tp, state, log, min(target.offset, log.log_end_offset), state.lag, phase)
 
     # ------------------------------------------------------------------ fetching
 
@@ -354,7 +347,7 @@ class ReplicaFetcher:
             return False
         try:
             answers = self._leader.fetch(wanted, self._wanted.take_changes())
-        except (OSError, ApiError, ProtocolError) as error:
+        except NO_ANSWER as error:
             was_answered, self._was_answered = self._was_answered, False
             if was_answered and isinstance(error, OSError) and not self._worker.is_stopping:
                 return True  # a leader closes a connection that one of its disks blocks, and serves the next at once
@@ -466,7 +459,7 @@ class ReplicaFetcher:
         try:
             if not self._deletions.are_missed(partition, log, answer.records, answer.high_watermark):  # type: ignore[arg-type]
                 return True
-        except (OSError, ApiError, ProtocolError) as error:
+        except NO_ANSWER as error:
             self._log_failure("asking for removed tombstones", error)
         else:
             if self._deletions.copy_again(partition, log):
@@ -554,18 +547,16 @@ class ReplicaFetcher:
                 self._delay(tp)
 
     def _restart_at(
-        self, tp: TopicPartition, state: PartitionFetchState, log: PartitionLog, offset: int, lag: int
+        self,
+        tp: TopicPartition,
+        state: PartitionFetchState,
+        log: PartitionLog,
+        offset: int,
+        lag: int | None,
+        phase: ReplicaState = ReplicaState.FETCHING,
     ) -> None:
-        latest = log.latest_epoch
-        self._states.put_last(
-            tp,
-            state.with_(
-                fetch_offset=offset,
-                lag=lag,
-                state=ReplicaState.FETCHING,
-                last_fetched_epoch=-1 if latest is None else latest,
-            ),
-        )
+        epoch = -1 if log.latest_epoch is None else log.latest_epoch
+        self._states.put_last(tp, state.with_(fetch_offset=offset, lag=lag, state=phase, last_fetched_epoch=epoch))
 
     # ------------------------------------------------------------------ helpers; all under the lock
 

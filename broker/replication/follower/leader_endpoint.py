@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from typing import Any, Protocol
 
 from odradek.broker.cluster.metadata_cache import Node
@@ -55,16 +56,14 @@ class LeaderEndpoint(Protocol):
         ...
 
 
+@dataclass(slots=True, eq=False)
 class FetchSettings:
     """Limits of a follower's fetch, with the names of their configuration keys."""
 
-    __slots__ = ("max_bytes", "max_wait_ms", "min_bytes", "partition_max_bytes")
-
-    def __init__(self, max_wait_ms: int, min_bytes: int, max_bytes: int, partition_max_bytes: int) -> None:
-        self.max_wait_ms = max_wait_ms
-        self.min_bytes = min_bytes
-        self.max_bytes = max_bytes
-        self.partition_max_bytes = partition_max_bytes
+    max_wait_ms: int
+    min_bytes: int
+    max_bytes: int
+    partition_max_bytes: int
 
 
 class RemoteLeader:

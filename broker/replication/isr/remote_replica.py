@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Protocol
 
 from odradek.log.partition.offset_metadata import UNKNOWN_OFFSET, LogOffsetMetadata
@@ -23,34 +24,22 @@ class Rest(Protocol):
         ...
 
 
+@dataclass(slots=True, eq=False)
 class RemoteReplica:
     """Progress of one follower, as its fetches show it. Guarded by the partition's lock.
 
     Times are milliseconds of the wall clock.
     """
 
-    __slots__ = (
-        "broker_epoch",
-        "broker_id",
-        "last_caught_up_ms",
-        "last_fetch_leader_end_offset",
-        "last_fetch_ms",
-        "log_end_offset",
-        "log_end_offset_metadata",
-        "log_start_offset",
-        "rest",
-    )
-
-    def __init__(self, broker_id: int) -> None:
-        self.broker_id = broker_id
-        self.log_end_offset_metadata: LogOffsetMetadata = UNKNOWN_OFFSET_METADATA
-        self.log_end_offset = UNKNOWN_OFFSET
-        self.log_start_offset = UNKNOWN_OFFSET
-        self.last_fetch_leader_end_offset = 0
-        self.last_fetch_ms = 0
-        self.last_caught_up_ms = 0
-        self.broker_epoch = -1
-        self.rest: Rest | None = None
+    broker_id: int
+    log_end_offset_metadata: LogOffsetMetadata = UNKNOWN_OFFSET_METADATA
+    log_end_offset: int = UNKNOWN_OFFSET
+    log_start_offset: int = UNKNOWN_OFFSET
+    last_fetch_leader_end_offset: int = 0
+    last_fetch_ms: int = 0
+    last_caught_up_ms: int = 0
+    broker_epoch: int = -1
+    rest: Rest | None = None
 
     @property
     def caught_up_ms(self) -> int:

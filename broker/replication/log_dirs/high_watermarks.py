@@ -42,34 +42,20 @@ class HighWatermarkCheckpoints:
             found = self._found.setdefault(directory, found)
         return found
 
-    def write(self, partitions: Iterable[Partition]) -> None:
-        """Write the high watermarks of all online partitions, each to the directory its log is in."""
-        self._write_in(self._log_manager.high_watermark_checkpoints, partitions)
-
-    def _write_in(self, directories: Iterable[str], partitions: Iterable[Partition]) -> None:
-        by_directory: dict[str, dict[TopicPartition, int]] = {directory: {} for directory in directories}
-        for partition in partitions:
-            for log in (partition.log, partition.future_log):
-                if log is not None:
-                    directory = log.parent_dir
-                    if directory in by_directory:
-                        by_directory[directory][partition.topic_partition] = log.high_watermark
-        self._keep_unannounced(by_directory)
-        for directory, offsets in by_directory.items():
-            checkpoint = self._log_manager.high_watermark_checkpoints.get(directory)
-            if checkpoint is None:
-                continue
-            try:
-                checkpoint.write(offsets)
-            except StorageError as error:
-                self._log_manager.report_failure(directory, str(error))
-
-    def _keep_unannounced(self, by_directory: dict[str, dict[TopicPartition, int]]) -> None:
-        # A log whose LeaderAndIsr has not come yet must not lose its entry to a crash in between.
-        for directory, offsets in by_directory.items():
-            for tp, offset in self._found_in(directory).items():
-                if tp not in offsets and self._has_log(tp, directory):
+    def write(self, partitions: Iterable[Partition], directory: str | None = None) -> None:
+        """Write the high watermarks of all online partitions, each to its log's directory; or of one directory."""
+        logs = [(each.topic_partition, log) for each in partitions for log in (each.log, each.future_log)]
+        for path in self._log_manager.high_watermark_checkpoints if directory is None else (directory,):
+            offsets = {tp: log.high_watermark for tp, log in logs if log is not None and log.parent_dir == path}
+            # A log whose LeaderAndIsr has not come yet must not lose its entry to a crash in between.
+            for tp, offset in self._found_in(path).items():
+                if tp not in offsets and self._has_log(tp, path):
                     offsets[tp] = offset
+            try:
+                if (checkpoint := self._log_manager.high_watermark_checkpoints.get(path)) is not None:
+                    checkpoint.write(offsets)
+            except StorageError as error:
+                self._log_manager.report_failure(path, str(error))
 
     def _has_log(self, tp: TopicPartition, directory: str) -> bool:
         logs = (self._log_manager.get_log(tp), self._log_manager.get_log(tp, is_future=True))

@@ -56,9 +56,12 @@ def compaction_waits_for_an_absent_replica(site):
     remove_the_keys(site)
     held = [_held_back(site, number) for number in (1, 2)]
     site.stop(1)  # so the next leader has compacted as a follower
+    copies = _count_second_copies(site)
     site.start(3, 1)
     site.wait_in_sync()
     site.check_reads(3)
+    if copies:
+        raise InvariantBroken(Invariant.NO_SECOND_COPY, "the replica that was absent fetches its log again")
     assert [each[TABLE.topic] for each in held] == [[3], [3]]
     assert _held_back(site, 2) == {}
     site.compact()
@@ -170,7 +173,7 @@ def a_copy_knows_which_tombstones_its_source_has_removed(site):
 
 @script
 def an_older_disk_revives_no_key_under_a_leader_that_keeps_no_record(site):
-    site.patch(Peers, "holding", lambda *_: None)
+    site.patch(Peers, "summary", lambda *_: None)
     an_older_disk_revives_no_key(site)
 
 

@@ -38,14 +38,20 @@ def mutation(invariant, script=None):
     return add
 
 
-@mutation(Invariant.ISOLATION, compaction.compaction_waits_for_an_absent_replica)
+@mutation(Invariant.NO_SECOND_COPY, compaction.compaction_waits_for_an_absent_replica)
 def compaction_waits_for_nobody(patch):
     patch.setattr(_compaction, "_clean_offset", lambda *_: MAX_INT64)
 
 
+@mutation(Invariant.ISOLATION, compaction.compaction_waits_for_an_absent_replica)
+def compaction_waits_for_nobody_and_no_follower_notices(patch):
+    compaction_waits_for_nobody(patch)
+    patch.setattr(Deletions, "are_missed", lambda *_: False)
+
+
 @mutation(Invariant.COMPACTION, compaction.a_tombstone_stays_while_another_replica_has_the_deleted_value)
 def having_a_tombstone_is_enough(patch):
-    patch.setattr(Peers, "holding", lambda *_: None)
+    patch.setattr(Peers, "summary", lambda *_: None)
 
 
 @mutation(Invariant.ISOLATION, compaction.an_older_disk_revives_no_key)

@@ -198,7 +198,7 @@ def a_repair_ends_if_the_cleaner_has_merged_the_damaged_segment(site):
 @script
 def a_repair_from_another_compaction_revives_no_key(site):
     """As beside Apache Kafka: the others have the deleted value and its tombstone, and do not say so."""
-    site.patch(Peers, "holding", lambda *_: None)
+    site.patch(Peers, "summary", lambda *_: None)
     begin_with_keys_that_will_go(site)
     site.send(0, TABLE, (b"kept", b"x" * 300))
     site.end(0)

@@ -10,7 +10,7 @@ from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import Record
-from odradek.network.protocol._replica_tags import Holding
+from odradek.network.protocol._replica_tags import LogSummary
 from tests.support.batches import build_batch
 
 OFFSETS = range(2, 5)
@@ -20,10 +20,10 @@ DAMAGED, GIVEN_UP = object(), object()
 def copies_of(logs, isr=(1, 2, 3), policy="delete", waiver=Waiver.NONE):
     """For a leader with only epoch 0. `logs` has each offset's epoch or `DAMAGED`, or None for an absent broker."""
 
-    def holding(partition, broker):
+    def summary(partition, broker):
         if logs[broker] is None:
             raise ConnectionError
-        return Holding()
+        return LogSummary()
 
     def batches(partition, broker, offsets):
         for offset, epoch in logs[broker].items():
@@ -36,7 +36,7 @@ def copies_of(logs, isr=(1, 2, 3), policy="delete", waiver=Waiver.NONE):
                 else:
                     yield RecordBatch(build_batch([record], partition_leader_epoch=epoch))
 
-    peers = SimpleNamespace(isr=lambda _: isr, others=lambda _: list(logs), holding=holding, batches=batches)
+    peers = SimpleNamespace(isr=lambda _: isr, others=lambda _: list(logs), summary=summary, batches=batches)
     epochs = SimpleNamespace(epoch_at=lambda offset: 0)
     log = SimpleNamespace(
         config=LogConfig(cleanup_policy=frozenset({policy})), leader_epoch_cache=epochs, high_watermark=9

@@ -30,7 +30,7 @@ def test_questions_in_a_row_share_a_connection_that_has_not_failed():
     peers = Peers(config, cache, lambda node: lines.append(Line()) or lines[-1], clock)
 
     def ask(number=0):
-        peers.holding(SimpleNamespace(topic_partition=TopicPartition("t", number)), 2)
+        peers.summary(SimpleNamespace(topic_partition=TopicPartition("t", number)), 2)
 
     for number in range(100):
         ask(number)
