@@ -13,9 +13,11 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from functools import partial
+from itertools import filterfalse
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.requests._access import require
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.broker.transactions.coordinator import ExpectedProducer
@@ -103,14 +105,17 @@ def _handle_client(call: Call[AddPartitionsToTxnRequest]) -> AddPartitionsToTxnR
     request, broker = call.request, call.broker
     transactional_id = request.v3_and_below_transactional_id
     wanted = _partitions(request.v3_and_below_topics)
-    allowed = broker.authorizer.authorize
     require(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, transactional_id)
     faults: Errors = {}
-    for tp in wanted:
-        if tp.topic in INTERNAL_TOPICS or not allowed(call.connection, Operation.WRITE, ResourceType.TOPIC, tp.topic):
-            faults[tp] = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-        elif not broker.metadata_cache.contains(tp.topic, tp.partition):
-            faults[tp] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    for topic in request.v3_and_below_topics:
+        name, indexes = topic.name, topic.partitions
+        if indexes and (name in INTERNAL_TOPICS or not may(call, Operation.WRITE, ResourceType.TOPIC, name)):
+            error = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        else:
+            known = broker.metadata_cache.snapshot.topics.get(name, ())
+            error, indexes = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, list(filterfalse(known.__contains__, indexes))
+        for index in indexes:
+            faults[TopicPartition(name, index)] = error
     if faults:
         return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_topic_results(_refused(wanted, faults)))
 

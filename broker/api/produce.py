@@ -97,9 +97,10 @@ def check_partitions(call: Call[ProduceRequest]) -> tuple[dict[TopicPartition, A
     parsed, no_work = _parsed(call), Budget(call.broker.clock.wall_ms(), loop_bytes_left=0, bytes_left=0)
     produce = admit(call.broker, Routes(call.broker), call.raw, parsed, no_work, call)
     call.raw.conversion = None
-    sent = {key: batches for key, _, batches in parsed[3]}
+    *_, topics = parsed
+    sent = {key: batches for key, _, batches in topics}
     return (
-        {route.tp: sent[key][route.index] for key, _, _, batches in produce.topics for route in batches},
+        {route.tp: sent[topic.key][route.index] for topic in produce.topics for route in topic.batches},
         {route.tp: result for route, result in produce.failures.items()},
         [route.tp for route in produce.transactional],
     )

@@ -20,7 +20,7 @@ from odradek.log.errors import DecompressionError, LogError, UnknownCompressionE
 from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
-from odradek.log.records._append_types import DELTA, MEMORY, CheckedBatch, drop_frames
+from odradek.log.records._append_types import drop_frames
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -107,7 +107,7 @@ class LeaderAppender:
             are_replicated &= self.append_records(tp, run, batches.items())
             for number in batches:
                 result = results[number][tp] = self.result_of(run, number)
-                if run.batches[number][MEMORY] and not result.error:
+                if run.batches[number].memory_bytes and not result.error:
                     result.conversion = run.info(number).conversion
         for write, of_write in zip(writes, results, strict=True):
             if are_replicated:
@@ -153,7 +153,7 @@ class LeaderAppender:
         return is_replicated
 
     def _count(self, tp: TopicPartition, run: Run, sender: Any) -> None:
-        outcome, batch = run.aside.get(sender), CheckedBatch._make(run.batches[sender])
+        outcome, batch = run.aside.get(sender), run.batches[sender]
         if not isinstance(outcome, Exception):
             self._metrics.appended(tp.topic, batch.sent_bytes, batch.last_offset_delta + 1)
             if outcome is not None and outcome.conversion is not None:
@@ -181,7 +181,9 @@ class LeaderAppender:
         if sender in run.aside:
             return _as_result(run.aside[sender], run.log_start_offset)
         first, batch = run.offsets[sender], run.batches.get(sender)
-        return PartitionAppendResult(_NONE, first, first + batch[DELTA] if batch else -1, -1, run.log_start_offset)
+        return PartitionAppendResult(
+            _NONE, first, first + batch.last_offset_delta if batch else -1, -1, run.log_start_offset
+        )
 
     def acknowledge(
         self,

@@ -28,7 +28,7 @@ from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
-from odradek.log.records._append_types import Batch
+from odradek.log.records._append_types import CheckedBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -353,7 +353,7 @@ class Partition:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return log
 
-    def _below_min_isr(self, run: Run, log: PartitionLog) -> dict[Any, Batch]:
+    def _below_min_isr(self, run: Run, log: PartitionLog) -> dict[Any, CheckedBatch]:
         """Fail the batches that need more in-sync replicas than there are; returns the others."""
         error = ApiError(
             ErrorCode.NOT_ENOUGH_REPLICAS,

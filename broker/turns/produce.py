@@ -97,7 +97,7 @@ class ProduceGroups:
 
 
 def _directories_of(produce: Produce) -> frozenset[str]:
-    partitions = [route.partition for _, _, _, batches in produce.topics for route in batches]
+    partitions = [route.partition for topic in produce.topics for route in topic.batches]
     return frozenset([log.parent_dir for each in partitions if each is not None and (log := each.log) is not None])
 
 

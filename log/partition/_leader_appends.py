@@ -22,8 +22,14 @@ from odradek.log.errors import InvalidTxnStateError, RecordBatchTooLargeError
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.earlier_batches import recall_earlier_batches
-from odradek.log.producers.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
-from odradek.log.records._append_types import DELTA, DETAIL, AppendOrigin, Batch, CheckedBatch, refused
+from odradek.log.producers.producer_entry import (
+    BatchMetadata,
+    CompletedTxn,
+    ProducerAppendInfo,
+    ProducerStateEntry,
+    VerificationGuard,
+)
+from odradek.log.records._append_types import AppendOrigin, CheckedBatch, refused
 from odradek.log.records._batch_checks import check_batch, check_own
 from odradek.log.records._budget import Budget
 from odradek.log.records._traits import CONTROL, NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REBUILT, REFUSED, TRANSACTIONAL
@@ -41,7 +47,7 @@ _STAMPED: Final = NEEDS_APPEND_TIME | NEEDS_CREATE_TIME
 _NOT_AS_SENT: Final = _STAMPED | REBUILT | REFUSED
 _assigned: Final = Struct(">qii").pack  # base offset, length, leader epoch
 
-_Sent = tuple[Any, Batch]
+_Sent = tuple[Any, CheckedBatch]
 """A sender and its batch."""
 
 
@@ -144,7 +150,7 @@ class Run:
         """`needs_all_replicas` says whether a sender has asked for acks=all."""
         self.origin = origin
         self.needs_all_replicas = needs_all_replicas
-        self.batches: dict[Any, Batch] = {}
+        self.batches: dict[Any, CheckedBatch] = {}
         self.offsets: dict[Any, int] = {}
         self.aside: dict[Any, LogAppendInfo | Exception] = {}
         self.size = 0
@@ -164,9 +170,9 @@ class Run:
         for append, batch in self.batches.items():
             append.outcome = self.aside.get(append)
             if not self.has_failed(append):
-                append.checked = CheckedBatch._make(batch)
+                append.checked = batch
                 append.first_offset = self.offsets[append]
-                append.last_offset = append.first_offset + batch[DELTA]
+                append.last_offset = append.first_offset + append.checked.last_offset_delta
         return -1 if self.aside else self.size
 
     def add(self, sent: Iterable[tuple[Any, Any]], log: PartitionLog | Exception) -> None:
@@ -196,7 +202,7 @@ class Run:
         if isinstance(outcome, Exception):
             raise outcome
         if outcome is None:
-            batch = CheckedBatch._make(self.batches[sender])
+            batch = self.batches[sender]
             return _details(batch, self.offsets[sender], self.log_start_offset, leader_epoch)
         return outcome
 
@@ -206,7 +212,7 @@ def revision_of(env: LogEnvironment) -> object:
     return env.revision
 
 
-def write_run(log: PartitionLog, run: Run, batches: dict[Any, Batch], leader_epoch: int) -> None:
+def write_run(log: PartitionLog, run: Run, batches: dict[Any, CheckedBatch], leader_epoch: int) -> None:
     """Write batches of the run in order and note their outcomes; `flush_run` must follow if `is_flush_due`."""
     with log.lock:
         run.first_offset, run.log_start_offset = log.local.end.message_offset, log.log_start_offset
@@ -236,9 +242,11 @@ def flush_run(log: PartitionLog, run: Run) -> bool:
 class _ProducerChanges:
     """The changes of producer state in one write, other than a sequence that continues."""
 
-    __slots__ = ("completed", "updates")
+    __slots__ = ("completed", "opened", "updates")
 
     def __init__(self) -> None:
+        self.opened: list[tuple[ProducerStateEntry, int]] = []
+        """Sequences that continue with a new transaction, and its first offset."""
         self.updates: dict[int, ProducerAppendInfo] = {}
         self.completed: list[CompletedTxn] = []
 
@@ -271,6 +279,12 @@ def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader
                 entry = log.producers.continued_entry(producer, producer_epoch, sequence, traits & TRANSACTIONAL != 0)
                 if entry is not None and not traits & CONTROL:
                     continued[producer] = entry, last_offset, delta, timestamp
+                elif traits & (TRANSACTIONAL | CONTROL) == TRANSACTIONAL and (
+                    entry := log.producers._opening_entry(producer, producer_epoch, sequence, run.guards.get(sender))
+                ):
+                    continued[producer] = entry, last_offset, delta, timestamp
+                    changes = changes or _ProducerChanges()
+                    changes.opened.append((entry, offset))
                 else:
                     changes = changes or _ProducerChanges()
                     if (earlier := _check_producer(log, run, sender, data, offset, changes)) is not None:
@@ -298,12 +312,13 @@ def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader
     return following
 
 
-def _finish(log: PartitionLog, run: Run, sender: Any, batch: Batch, offset: int, leader_epoch: int) -> tuple[Any, int]:
+def _finish(
+    log: PartitionLog, run: Run, sender: Any, checked: CheckedBatch, offset: int, leader_epoch: int
+) -> tuple[Any, int]:
     """The final bytes and timestamp of a batch that is not stored as sent. Raises the error of a refused one."""
-    if isinstance(batch[DETAIL], Exception):
+    if isinstance(checked.detail, Exception):
         _make_writable(log)
-        raise batch[DETAIL]
-    checked = CheckedBatch._make(batch)
+        raise checked.detail
     info = run.aside[sender] = _details(checked, offset, log.log_start_offset, leader_epoch)
     if not checked.traits & _STAMPED:
         return checked.data, checked.max_timestamp
@@ -408,6 +423,8 @@ def _write(
     if changes is None:
         log.producers.map_end_offset = end_offset
     else:
+        for entry, opened_at in changes.opened:
+            log.producers._open(entry, opened_at)
         log.after_append(end_offset - 1, changes.updates, changes.completed)
 
 

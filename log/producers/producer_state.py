@@ -231,6 +231,22 @@ class ProducerStateManager:
             return entry
         return None
 
+    def _opening_entry(self, producer_id: int, epoch: int, sequence: int, guard: object) -> ProducerStateEntry | None:
+        """`continued_entry` for a batch that also begins the transaction that `guard` has verified."""
+        entry = self._entries.get(producer_id)
+        state = self._verifications.get(producer_id) if self._verifications else None
+        if entry is None or state is None or state.guard is not guard or entry.current_txn_first_offset is not None:
+            return None
+        is_next = entry.producer_epoch == epoch >= 0 and entry.last_sequence + 1 == sequence <= state.lowest_sequence
+        return entry if is_next else None
+
+    def _open(self, entry: ProducerStateEntry, first_offset: int) -> None:
+        """The batch of an `_opening_entry` is written, and noted with `add_next`."""
+        entry.current_txn_first_offset = first_offset
+        entry.encode()
+        self._begin(first_offset, entry.producer_id)
+        (self._verifications or {}).pop(entry.producer_id, None)
+
     def prepare_update(self, producer_id: int, origin: AppendOrigin) -> ProducerAppendInfo:
         """A collector for one append of a producer."""
         verification = self._verifications.get(producer_id) if self._verifications else None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
@@ -106,9 +106,9 @@ class Rebuilt(NamedTuple):
 
 
 class CheckedBatch(NamedTuple):
-    """Names the fields of a `Batch`: one of format 2 that lacks only its offsets and leader epoch."""
+    """What a scan returns and the log writes: a batch of format 2 that lacks only its offsets and leader epoch."""
 
-    data: Buffer
+    data: Any
     traits: int
     last_offset_delta: int
     max_timestamp: int
@@ -143,20 +143,11 @@ class CheckedBatch(NamedTuple):
         return batch
 
 
-Batch = tuple[Any, int, int, int, int, int, int, int, int, Any]
-"""What a scan returns and the log writes. It is a plain tuple, which is made and unpacked several times faster."""
-DATA: Final = 0
-TRAITS: Final = 1
-DELTA: Final = 2
-MEMORY: Final = 7
-DETAIL: Final = 9
-
-
-def refused(records: Buffer | UpConverted, error: Exception) -> Batch:
+def refused(records: Buffer | UpConverted, error: Exception) -> CheckedBatch:
     """Records that have failed a check. They still go to their partition, whose own errors come first."""
     if isinstance(error, LogError | TooCostlyError):  # any other is logged with its traceback
         drop_frames(error)
-    return records, REFUSED, 0, 0, 0, 0, 0, 0, 0, error
+    return CheckedBatch(records, REFUSED, 0, 0, 0, 0, 0, 0, 0, error)
 
 
 def drop_frames(error: Exception) -> None:

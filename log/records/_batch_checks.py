@@ -11,7 +11,7 @@ from typing import Any, Final, NoReturn
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import InvalidRecordError, InvalidTimestampError, LogError, RecordFault, RecordTooLargeError
 from odradek.log.records import _traits
-from odradek.log.records._append_types import DATA, TRAITS, AppendOrigin, Batch, Rebuilt, UpConverted
+from odradek.log.records._append_types import AppendOrigin, CheckedBatch, Rebuilt, UpConverted
 from odradek.log.records._budget import Budget
 from odradek.log.records._rebuilding import as_checked, rebuild, up_convert
 from odradek.log.records._record_checks import check_record, raise_record_errors, timestamps_pass
@@ -38,7 +38,7 @@ def concerns_of(config: LogConfig) -> int:
     return concerns | _other_codecs(config.compression_type) | (_traits.NULL_KEY if config.compact else 0)
 
 
-def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: Budget) -> Batch:
+def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: Budget) -> CheckedBatch:
     """Check a buffer or an `UpConverted`. What follows the last complete batch is dropped.
 
     Raises TooCostlyError, CorruptRecordError, InvalidRecordError, InvalidTimestampError, RecordTooLargeError,
@@ -55,16 +55,16 @@ def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: B
     )
 
 
-def check_own(records: Buffer, config: LogConfig) -> Batch | None:
+def check_own(records: Buffer, config: LogConfig) -> CheckedBatch | None:
     """A batch that was built in this process, so that its records need no check. None if it is refused or rebuilt."""
     batch = scan(records, config.max_message_bytes, _traits.EVERYTHING, _NO_WORK)
-    traits = batch[TRAITS]
+    traits = batch.traits
     if traits & _UNREADABLE or not (config.compression_type == "producer" or _keeps_codec(traits, config)):
         return None
     return _with_stamp(batch, config)
 
 
-def apply_rules(batch: Batch, origin: AppendOrigin, config: LogConfig, budget: Budget) -> Batch:
+def apply_rules(batch: CheckedBatch, origin: AppendOrigin, config: LogConfig, budget: Budget) -> CheckedBatch:
     """`check_batch` for the result of a scan."""
     records, traits, _, largest, _, _, _, memory, smallest, _ = batch
     if traits & _traits.MISFRAMED:
@@ -97,15 +97,15 @@ def _keeps_codec(traits: int, config: LogConfig) -> bool:
     return bool(is_marker) or not traits & _other_codecs(config.compression_type)
 
 
-def _with_stamp(batch: Batch, config: LogConfig) -> Batch:
+def _with_stamp(batch: CheckedBatch, config: LogConfig) -> CheckedBatch:
     """The batch with the trait that says how the timestamp in its header must change, if it must."""
     if config.message_timestamp_type == "LogAppendTime":
         stamp = _traits.NEEDS_APPEND_TIME
-    elif batch[TRAITS] & _TIME_FAULTS:
+    elif batch.traits & _TIME_FAULTS:
         stamp = _traits.NEEDS_CREATE_TIME
     else:
         return batch
-    return (batch[DATA], batch[TRAITS] | stamp, *batch[2:])
+    return batch._replace(traits=batch.traits | stamp)
 
 
 def _refuse_header(batch: RecordBatch, origin: AppendOrigin, config: LogConfig) -> NoReturn:
@@ -114,7 +114,7 @@ def _refuse_header(batch: RecordBatch, origin: AppendOrigin, config: LogConfig) 
     raise _header_fault(batch)
 
 
-def _check_entries(records: Buffer, origin: AppendOrigin, config: LogConfig, budget: Budget) -> Batch:
+def _check_entries(records: Buffer, origin: AppendOrigin, config: LogConfig, budget: Budget) -> CheckedBatch:
     """`check_batch` for anything but exactly one batch of format 2."""
     budget.spend_on_loop(len(records))
     entries: list[Any] = []

@@ -6,23 +6,24 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.log.config import MAX_INT64
 from odradek.log.records import _traits
+from odradek.log.records._append_types import CheckedBatch
 from odradek.log.records._python_walk import summarize
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, CODEC_MASK, HEADER, HEADER_SIZE, LOG_OVERHEAD
 from odradek.log.records.checksum import crc32c
 
 if TYPE_CHECKING:
-    from odradek.log.records._append_types import Batch
     from odradek.log.records._budget import Budget
 
 _WALK_COST: Final = 200
 """Walking one record, in the units of a budget."""
+_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 _HEADER: Final = HEADER.unpack_from
 _NO_HEADER: Final = (0,) * 13
 _OF_ATTRIBUTES: Final = _traits.SENT_WITH_APPEND_TIME | _traits.TRANSACTIONAL | _traits.CONTROL
 _FIRST_CODEC, _NO_WALK = _traits.FIRST_CODEC, _traits.UNKNOWN_CODEC | _traits.OVERSIZED
 
 
-def scan(records: Any, max_size: int, stop: int, budget: Budget, /) -> Batch:
+def scan(records: Any, max_size: int, stop: int, budget: Budget, /) -> CheckedBatch:
     """The scan that `log.records._summary` describes."""
     size = len(records)
     base, length, _, magic, crc, attributes, delta, earliest, latest, producer, epoch, sequence, count = (
@@ -30,7 +31,7 @@ def scan(records: Any, max_size: int, stop: int, budget: Budget, /) -> Batch:
     )
     if magic != 2 or length + LOG_OVERHEAD != size:
         traits = _traits.MISFRAMED | (attributes & _traits.TRANSACTIONAL if magic == 2 else 0)
-        return records, traits, 0, 0, 0, 0, 0, 0, 0, None
+        return CheckedBatch(records, traits, 0, 0, 0, 0, 0, 0, 0, None)
     codec = attributes & CODEC_MASK
     traits = attributes & _OF_ATTRIBUTES | _FIRST_CODEC << codec
     if size > max_size:
@@ -42,7 +43,7 @@ def scan(records: Any, max_size: int, stop: int, budget: Budget, /) -> Batch:
     if not 0 <= delta == count - 1 or sequence < 0 <= producer:
         traits |= _traits.MISCOUNTED
     if traits & (stop | _NO_WALK):
-        return records, traits, delta, latest, producer, epoch, sequence, 0, latest, None
+        return _new(CheckedBatch, (records, traits, delta, latest, producer, epoch, sequence, 0, latest, None))
     if count > 0:
         budget.spend(count * _WALK_COST)
     if codec:
@@ -65,4 +66,4 @@ def scan(records: Any, max_size: int, stop: int, budget: Budget, /) -> Batch:
         traits |= _traits.ODD_TIMESTAMP
     if largest != latest:
         traits |= _traits.WRONG_MAX_TIMESTAMP
-    return records, traits, delta, largest, producer, epoch, sequence, memory, smallest, None
+    return _new(CheckedBatch, (records, traits, delta, largest, producer, epoch, sequence, memory, smallest, None))

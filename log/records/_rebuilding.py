@@ -7,7 +7,7 @@ from typing import Final
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import InvalidRecordError, InvalidTimestampError, RecordError, RecordTooLargeError
-from odradek.log.records._append_types import Batch, Conversion, Rebuilt
+from odradek.log.records._append_types import CheckedBatch, Conversion, Rebuilt
 from odradek.log.records._budget import Budget
 from odradek.log.records._record_checks import check_record, raise_record_errors
 from odradek.log.records._traits import CONTROL, NEEDS_APPEND_TIME, REBUILT, TRANSACTIONAL
@@ -27,13 +27,13 @@ def target_codec(source: int, config: LogConfig) -> Codec:
     return codec_for(source) if config.compression_type == "producer" else codec_named(config.compression_type)
 
 
-def as_checked(data: bytearray, rebuilt: Rebuilt) -> Batch:
+def as_checked(data: bytearray, rebuilt: Rebuilt) -> CheckedBatch:
     """A batch that was built for a topic. One of type LogAppendTime gets its time again when it is appended."""
     batch = RecordBatch(data)
     traits = batch.attributes & (TRANSACTIONAL | CONTROL) | REBUILT
     if batch.timestamp_type == LOG_APPEND_TIME:
         traits |= NEEDS_APPEND_TIME
-    return (
+    return CheckedBatch(
         data, traits, batch.last_offset_delta, batch.max_timestamp, batch.producer_id, batch.producer_epoch,
         batch.base_sequence, rebuilt.conversion.memory_bytes, batch.max_timestamp, rebuilt,
     )  # fmt: skip
@@ -41,7 +41,7 @@ def as_checked(data: bytearray, rebuilt: Rebuilt) -> Batch:
 
 def rebuild(
     sent: RecordBatch, size: int, max_timestamp: int, in_sequence: bool, config: LogConfig, budget: Budget
-) -> Batch:
+) -> CheckedBatch:
     """The checked records of `sent` expand to `size` bytes. `in_sequence`: their offset deltas count up from 0."""
     began_ns = budget.now_ns()
     builder = _builder(sent.codec, size, config, budget)
@@ -62,7 +62,7 @@ def rebuild(
     return as_checked(data, Rebuilt(sent.codec, sent.size_in_bytes, conversion))
 
 
-def up_convert(entries: Sequence[LegacyBatch], config: LogConfig, budget: Budget) -> Batch:
+def up_convert(entries: Sequence[LegacyBatch], config: LogConfig, budget: Budget) -> CheckedBatch:
     """One batch with the messages of an old format. Raises as one error what is wrong with any of them."""
     began_ns, source = budget.now_ns(), entries[0].codec
     size = sum(budget.decompression_limit if entry.is_compressed else entry.size_in_bytes for entry in entries)

@@ -5,7 +5,7 @@ the fields of `log.records.record_walk.WalkResult` as a plain tuple, and raises 
 record or a range outside `data`. `data` is any contiguous buffer.
 
 `scan(records, max_size, stop, budget)` reads a batch: its header, its checksum and, through `budget.expand` if they are
-compressed, its records. It returns a `Batch` with the `_traits` that it has found. The records are not read if the
+compressed, its records. It returns a `CheckedBatch` with the `_traits` that it has. The records are not read if the
 batch is misframed or oversized, has an unknown codec, or has a trait of `stop`; the header's largest timestamp then
 stands for theirs. It raises what `summarize` and the budget raise. `records` is a buffer of bytes.
 
@@ -25,11 +25,11 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from odradek.log.records._append_types import Batch
+    from odradek.log.records._append_types import CheckedBatch
     from odradek.log.records._budget import Budget
 
 Summarize = Callable[[bytes | bytearray | memoryview, int, int, int], tuple[int, int, bool, bool]]
-Scan = Callable[[Any, int, int, "Budget"], "Batch"]
+Scan = Callable[[Any, int, int, "Budget"], "CheckedBatch"]
 Follow = Callable[[bytes, int, int, int, int, int], tuple[int, int]]
 Split = Callable[[Any, int, bool, bool, int], Any]
 
@@ -44,6 +44,7 @@ def _select() -> tuple[Summarize, Scan, Split | None, Follow | None, str | None]
     else:
         try:
             module = import_module(_MODULE)
+            _ = module.CheckedBatch
             return module.summarize, module.scan, module.split, module.follow, None
         except (ImportError, AttributeError) as error:  # a checkout may have the module of an earlier commit
             state = "was not built" if isinstance(error, ModuleNotFoundError) else f"cannot be loaded ({error})"

@@ -81,7 +81,7 @@ typedef struct {
 } Scan;
 
 typedef struct {
-    PyObject *invalid_record_error, *crc32c, *snappy_decompress, *lz4_decompress;
+    PyObject *invalid_record_error, *crc32c, *snappy_decompress, *lz4_decompress, *checked_batch;
     PyObject *expand, *free_bytes; /* names in a budget */
 } State;
 
@@ -469,8 +469,8 @@ static PyObject *as_sum(int64_t base, int64_t delta)
     return sum;
 }
 
-/* The fields of `log.records._append_types.CheckedBatch`. */
-static PyObject *as_batch(PyObject *records, const Scan *scan)
+/* A `log.records._append_types.CheckedBatch`, filled in place: its constructor would copy a plain tuple. */
+static PyObject *as_batch(const State *state, PyObject *records, const Scan *scan)
 {
     const Header *header = &scan->header;
     const int64_t sums[][2] = {
@@ -484,7 +484,7 @@ static PyObject *as_batch(PyObject *records, const Scan *scan)
         {scan->base_timestamp, scan->summary.min_timestamp_delta},
     };
     const Py_ssize_t count = sizeof sums / sizeof *sums;
-    PyObject *batch = PyTuple_New(count + 2);
+    PyObject *batch = PyType_GenericAlloc((PyTypeObject *)state->checked_batch, count + 2);
     if (!batch)
         return NULL;
     PyTuple_SetItem(batch, 0, Py_NewRef(records));
@@ -516,7 +516,7 @@ static PyObject *scan(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
     if (is_done && !(found.traits & (stop | MISFRAMED | OVERSIZED | UNKNOWN_CODEC)))
         is_done = scan_records(state, args[0], &data, args[3], &found);
     PyBuffer_Release(&data);
-    return is_done ? as_batch(args[0], &found) : NULL;
+    return is_done ? as_batch(state, args[0], &found) : NULL;
 }
 
 /* The library's checksum is faster, but needs the GIL for each call. So from the first small batch on, `follow` uses
@@ -726,6 +726,8 @@ static int exec_module(PyObject *module)
                    && (state->crc32c = imported("odradek.log.records.checksum", "crc32c"))
                    && (state->snappy_decompress = imported("odradek.log.records._expansion", "_snappy_decompress"))
                    && (state->lz4_decompress = imported("odradek.log.records._expansion", "_lz4_decompress"))
+                   && (state->checked_batch = imported("odradek.log.records._append_types", "CheckedBatch"))
+                   && PyModule_AddObjectRef(module, "CheckedBatch", state->checked_batch) == 0
                    && (state->expand = PyUnicode_InternFromString("expand"))
                    && (state->free_bytes = PyUnicode_InternFromString("free_bytes"));
     return is_done ? 0 : -1;

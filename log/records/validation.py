@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from odradek.log.config import LogConfig
 from odradek.log.records._append_types import AppendOrigin as AppendOrigin
-from odradek.log.records._append_types import CheckedBatch, Rebuilt
 from odradek.log.records._append_types import Conversion as Conversion
+from odradek.log.records._append_types import Rebuilt
 from odradek.log.records._append_types import UpConverted as UpConverted
 from odradek.log.records._append_types import ValidatedRecords as ValidatedRecords
 from odradek.log.records._batch_checks import check_batch
@@ -60,7 +60,7 @@ def validate_for_leader(
     clock that tells how long conversions take.
     """
     budget = Budget(now_ms, now_ns, UNLIMITED, UNLIMITED, decompression_limit, decompression_limit)
-    checked = CheckedBatch._make(check_batch(records, origin, config, budget))
+    checked = check_batch(records, origin, config, budget)
     batch = checked.stamped(now_ms)
     batch.assign(next_offset, leader_epoch)
     rebuilt = checked.detail if isinstance(checked.detail, Rebuilt) else None

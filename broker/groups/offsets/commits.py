@@ -83,7 +83,8 @@ class OffsetCommits:
         if producer is None:
             self._writer.write_offsets_together([write])
         else:
-            self._writer.write_offsets(write[0], write[1], producer, write[2], append)
+            group_id, accepted, on_written = write
+            self._writer.write_offsets(group_id, accepted, producer, on_written, append)
 
     def verify(
         self,

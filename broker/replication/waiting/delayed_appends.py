@@ -11,7 +11,6 @@ from typing import Any, NamedTuple
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.partition._leader_appends import Append, Run
-from odradek.log.records._append_types import DELTA
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation
@@ -33,7 +32,7 @@ def _waiters_of(run: Run) -> list[Any]:
     """The written batches with acks=all, in log order."""
     offsets, aside, needs_all_replicas, new = run.offsets, run.aside, run.needs_all_replicas, tuple.__new__
     waiters = [
-        new(_Waiter, (offsets[sender] + batch[DELTA], sender))
+        new(_Waiter, (offsets[sender] + batch.last_offset_delta, sender))
         for sender, batch in run.batches.items()
         if needs_all_replicas(sender) and not (aside and run.has_failed(sender))
     ]

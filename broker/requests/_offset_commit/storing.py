@@ -125,7 +125,8 @@ class Commits:
         entry = self.waiting.pop(call, None)
         if entry is None:
             return
+        _, reply = entry
         if self._thread == get_ident():
-            self._ready.append((call, entry[1], results))
+            self._ready.append((call, reply, results))
         else:
-            send(self._broker, self._snapshot, [(call, entry[1], results)])
+            send(self._broker, self._snapshot, [(call, reply, results)])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from struct import Struct
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from odradek.broker.replication._leader.append_refusals import refusal_of
 from odradek.broker.replication.results import PartitionAppendResult
@@ -15,7 +15,7 @@ from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.partition._leader_appends import Run
 from odradek.log.producers.producer_entry import VerificationGuard
-from odradek.log.records._append_types import DATA, DETAIL, MEMORY, TRAITS, Batch, CheckedBatch, refused
+from odradek.log.records._append_types import CheckedBatch, refused
 from odradek.log.records._batch_checks import HEADER_FAULTS, apply_rules, check_batch
 from odradek.log.records._budget import Budget, TooCostlyError
 from odradek.log.records._summary import scan
@@ -37,8 +37,17 @@ _MAGIC_AND_ATTRIBUTES: Final = Struct(">16xb4xh").unpack_from
 _INT: Final = Struct(">i").unpack_from
 _NO_ROUTES: Final[Mapping[int, Route]] = {}
 
-Topic = tuple[str | bytes, str | None, bytes | None, dict[Route, Batch]]
-"""Its name or id, its name, its first bytes in a response, and the batches that go to their logs."""
+_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
+
+
+class Topic(NamedTuple):
+    key: str | bytes
+    """Its name or id."""
+    name: str | None
+    head: bytes | None
+    """Its first bytes in a response; None if the codec has read the request."""
+    batches: dict[Route, CheckedBatch]
+    """Those that go to their logs."""
 
 
 class Produce:
@@ -64,12 +73,14 @@ class Produce:
         "waiting",
     )
 
+    transactional_id: str | None
+    acks: int
+    timeout_ms: int
     runs: dict[Route, Run]
 
-    def __init__(self, request: Request, call: Call[Any] | None, parsed: Parsed) -> None:
+    def __init__(self, request: Request, call: Call[Any] | None) -> None:
         self.request = request
         self.call = call
-        self.transactional_id, self.acks, self.timeout_ms, _ = parsed
         self.topics: list[Topic] = []
         self.failures: dict[Route, PartitionAppendResult] = {}
         self.transactional: dict[Route, Any] = {}
@@ -80,8 +91,8 @@ class Produce:
     def fail(self, route: Route, result: PartitionAppendResult) -> None:
         """Keep a partition's batch from its log."""
         self.failures[route] = result
-        for _, _, _, batches in self.topics:
-            batches.pop(route, None)
+        for topic in self.topics:
+            topic.batches.pop(route, None)
 
     def release(self) -> None:
         """Drop the request's buffer. The runs refer to this object, and other requests may still wait on them."""
@@ -100,9 +111,10 @@ def admit(
 
     Raises what `routes` raises.
     """
-    produce, header, memory = Produce(request, call, parsed), request.header, 0
+    produce, header, memory = Produce(request, call), request.header, 0
+    produce.transactional_id, produce.acks, produce.timeout_ms, topics = parsed
     faults = HEADER_FAULTS | _IS_ZSTD if _ONE_BATCH_VERSION <= header.api_version < _ZSTD_VERSION else HEADER_FAULTS
-    for key, head, sent in parsed[3]:
+    for key, head, sent in topics:
         name, known = routes.topics.get(key) or (routes.name_of(key), _NO_ROUTES)
         if broker.authorizer.allows_everything or name is None or may_write(broker, request, _TOPIC, name):
             refusal = refusal_of(name, produce.acks, header.client_id == _ADMIN_CLIENT)
@@ -110,20 +122,23 @@ def admit(
             refusal = _DENIED
         stop = faults if refusal is None else EVERYTHING
         watched = stop | TRANSACTIONAL
-        batches: dict[Route, Batch] = {}
-        produce.topics.append((key, name, head, batches))
+        batches: dict[Route, CheckedBatch] = {}
+        produce.topics.append(_new(Topic, (key, name, head, batches)))
         for index, records in sent.items():
             route = known.get(index) or routes.find(key, index)
             try:
                 batch = scan(records, route.max_bytes, stop, budget)
-                if batch[TRAITS] & (watched | route.concerns):
-                    if _fails_before_the_log(broker, produce, route, batch, refusal):
-                        continue
-                    batch = _with_rules(produce, route, batch, budget)
+                if batch.traits & (watched | route.concerns):
+                    if batch.traits & TRANSACTIONAL:
+                        produce.transactional[route] = records
+                    if batch.traits & (stop | route.concerns):
+                        if _fails_before_the_log(broker, produce, route, batch, refusal):
+                            continue
+                        batch = _with_rules(produce, route, batch, budget)
             except Exception as error:
                 batch = _refused(produce, route, records, error, budget)
             batches[route] = batch
-            memory += batch[MEMORY]
+            memory += batch.memory_bytes
     if memory:
         time_ns, _ = request.conversion or (0, 0)  # of the rebuilt batches, whose memory is in the sum
         request.conversion = time_ns, memory
@@ -136,12 +151,10 @@ def may_write(broker: BrokerContext, request: Request, resource: ResourceType, n
 
 
 def _fails_before_the_log(
-    broker: BrokerContext, produce: Produce, route: Route, batch: Batch, refusal: ErrorCode | None
+    broker: BrokerContext, produce: Produce, route: Route, batch: CheckedBatch, refusal: ErrorCode | None
 ) -> bool:
-    """Note what the request has to know of a batch, and its failure. `refusal` is that of its topic."""
-    records, traits, version = batch[DATA], batch[TRAITS], produce.request.header.api_version
-    if traits & TRANSACTIONAL:
-        produce.transactional[route] = records
+    """Note the batch's failure, if it has one. `refusal` is that of its topic."""
+    records, traits, version = batch.data, batch.traits, produce.request.header.api_version
     if refusal is _DENIED:
         failure = PartitionAppendResult(_DENIED)
     elif route.error is not None:
@@ -177,19 +190,19 @@ def first_batch_fault(records: Any, size: int, attributes: int | None, version: 
     return None
 
 
-def _with_rules(produce: Produce, route: Route, batch: Batch, budget: Budget) -> Batch:
+def _with_rules(produce: Produce, route: Route, batch: CheckedBatch, budget: Budget) -> CheckedBatch:
     """A scanned batch after the rules of its topic. Raises what `check_batch` raises."""
     if route.config is None:  # the append replaces this with the partition's own error
-        return refused(batch[DATA], ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
-    if batch[TRAITS] & route.concerns:
+        return refused(batch.data, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+    if batch.traits & route.concerns:
         batch = apply_rules(batch, _CLIENT, route.config, budget)
-        if batch[TRAITS] & REBUILT:
-            produce.request.converted(batch[DETAIL].conversion)
+        if batch.traits & REBUILT:
+            produce.request.converted(batch.conversion)
     return batch
 
 
-def _refused(produce: Produce, route: Route, records: Any, error: Exception, budget: Budget) -> Batch:
-    if scan(records, 0, EVERYTHING, budget)[TRAITS] & TRANSACTIONAL:
+def _refused(produce: Produce, route: Route, records: Any, error: Exception, budget: Budget) -> CheckedBatch:
+    if scan(records, 0, EVERYTHING, budget).traits & TRANSACTIONAL:
         produce.transactional[route] = records
     if isinstance(error, TooCostlyError):
         produce.costly[route] = records
@@ -199,11 +212,12 @@ def _refused(produce: Produce, route: Route, records: Any, error: Exception, bud
 def check_costly(produce: Produce, converted: Mapping[Any, Any], budget: Budget) -> None:
     """Check the batches that have exceeded an earlier budget. `converted` has their records by topic partition."""
     costly, produce.costly = produce.costly, {}
-    for _, _, _, batches in produce.topics:
+    for topic in produce.topics:
+        batches = topic.batches
         for route in costly.keys() & batches.keys():
             assert route.config is not None, "without a log nothing is checked"
             try:
                 batches[route] = check_batch(converted[route.tp], _CLIENT, route.config, budget)
-                produce.request.converted(CheckedBatch._make(batches[route]).conversion)
+                produce.request.converted(batches[route].conversion)
             except Exception as error:
                 batches[route] = refused(costly[route], error)

@@ -64,8 +64,8 @@ def _runs_of(produces: Sequence[Produce]) -> dict[Route, Run]:
     runs: dict[Route, Run] = {}
     for produce in produces:
         produce.runs = runs
-        for _, _, _, batches in produce.topics:
-            for route, batch in batches.items():
+        for topic in produce.topics:
+            for route, batch in topic.batches.items():
                 if route not in runs:
                     runs[route] = Run(_CLIENT, _needs_all_replicas)
                 runs[route].batches[produce] = batch
@@ -101,8 +101,8 @@ def _fail_late(produces: Sequence[Produce], waits: Waits, has_resigned: Callable
     """
     late = set()
     for produce in produces:
-        for _, _, _, batches in produce.topics:
-            for route in batches:
+        for topic in produce.topics:
+            for route in topic.batches:
                 if has_resigned(route.tp):
                     late.add(route)
                     produce.failures.setdefault(route, PartitionAppendResult(ErrorCode.NOT_LEADER_OR_FOLLOWER))

@@ -30,8 +30,6 @@ from odradek.network.server.request import Request
 Results = dict[TopicPartition, PartitionAppendResult]
 
 _NONE: Final = ErrorCode.NONE
-_HEAD: Final = 2
-"""In a topic of a request. It is None if the codec has read the request."""
 
 
 def respond_to_all(broker: BrokerContext, produces: Iterable[Produce]) -> None:
@@ -42,7 +40,7 @@ def respond_to_all(broker: BrokerContext, produces: Iterable[Produce]) -> None:
     for produce in produces:
         request = produce.request
         try:
-            is_plain = produce.call is None and not produce.failures and produce.topics and produce.topics[0][_HEAD]
+            is_plain = produce.call is None and not produce.failures and produce.topics and produce.topics[0].head
             if is_plain and has_quotas:
                 call = QuotaCall(request, None, broker)
                 if call.charge(has_response=produce.acks != 0):
@@ -81,14 +79,14 @@ def _success(produce: Produce) -> tuple[bytes, int]:
     layout = SUCCESS_LAYOUTS[header.api_version]
     partition, partition_end = layout.partition, layout.partition_end
     parts: list[Any] = []
-    for _, _, head, batches in produce.topics:
-        parts.append(head)
-        for route in batches:
+    for topic in produce.topics:
+        parts.append(topic.head)
+        for route in topic.batches:
             run = runs[route]
             append_time = run.info(produce).log_append_time if produce in run.aside else -1
             parts += partition(route.index, run.offsets[produce], append_time, run.log_start_offset), partition_end
         parts.append(layout.topic_end)
-        count += len(batches)
+        count += len(topic.batches)
     parts.append(layout.end)
     body = b"".join(parts)
     topic_count = len(produce.topics) + layout.count_bias
@@ -100,9 +98,9 @@ def _respond_by_codec(broker: BrokerContext, produce: Produce) -> None:
     appender = broker.replica_manager.appender
     results: Results = {}
     names = {}
-    for key, name, _, batches in produce.topics:
-        names[key] = name or ""
-        results |= {route.tp: appender.result_of(produce.runs[route], produce) for route in batches}
+    for each in produce.topics:
+        names[each.key] = each.name or ""
+        results |= {route.tp: appender.result_of(produce.runs[route], produce) for route in each.batches}
     results |= {route.tp: result for route, result in produce.failures.items()}
     for result in results.values():
         result.conversion = None  # the admission has counted it

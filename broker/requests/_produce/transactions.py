@@ -28,7 +28,10 @@ def waits_for_verification(broker: BrokerContext, produce: Produce, resume: Call
     ):
         raise ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
     adds_partitions = version >= _ADDS_PARTITIONS_VERSION
-    routes = {route.tp: route for route in produce.transactional if route not in produce.failures}
+    routes, batches = {}, {}
+    for route, records in produce.transactional.items():
+        if route not in produce.failures:
+            routes[route.tp], batches[route.tp] = route, records
 
     def proceed(guards: Guards, errors: Errors) -> None:
         produce.guards = {routes[tp]: guard for tp, guard in guards.items()}
@@ -41,7 +44,6 @@ def waits_for_verification(broker: BrokerContext, produce: Produce, resume: Call
 
     is_waiting = False
     questions: list[Question] = []
-    batches = {tp: produce.transactional[route] for tp, route in routes.items()}
     get_log = broker.replica_manager.partitions.get_log
     verify_batches(questions.append, get_log, transactional_id, batches, proceed, adds_partitions)
     for question in questions:

@@ -44,9 +44,10 @@ def parse(frame: Any, at: int, version: int, max_entries: int) -> Parsed | None:
     )
     if parsed is False:
         raise TooManyEntriesError
-    if parsed is not None and len(topics := parsed[3]) > 1 and len({key for key, _, _ in topics}) < len(topics):
+    if parsed is None:
         return None
-    return parsed
+    _, _, _, topics = parsed
+    return None if len(topics) > 1 and len({key for key, _, _ in topics}) < len(topics) else parsed
 
 
 def split_in_python(

@@ -14,6 +14,7 @@ from odradek.log.partition import appends
 from odradek.log.partition.appends import MAX_BATCHES_PER_WRITE, Append, append_group
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.partition.truncation import truncate_to
+from odradek.log.producers.producer_state import ProducerStateManager
 from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.compression import Codec
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
@@ -176,6 +177,49 @@ def test_markers_share_a_write_up_to_an_abort_and_leave_what_they_leave_one_by_o
     assert grouped.active_segment.aborted_txns(0, 100) == alone.active_segment.aborted_txns(0, 100)
     first_open = min(set(range(12)) - {producer for producer, _ in ended})
     assert grouped.last_stable_offset_metadata == alone.local.offset_metadata(first_open)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_transaction_that_continues_its_sequence_opens_as_after_all_checks(tmp_path, monkeypatch, seed):
+    random, logs = Random(seed), [Harness(tmp_path / name, CONFIGS[0]).open() for name in ("checked", "quick")]
+    real, opened = ProducerStateManager._opening_entry, []
+
+    def only_of_the_second(producers, *arguments):
+        opened.append(real(producers, *arguments) if producers is logs[1].producers else None)
+        return opened[-1]
+
+    monkeypatch.setattr(ProducerStateManager, "_opening_entry", only_of_the_second)
+
+    def draw(producer):
+        entry = logs[0].producers.last_entry(producer)
+        epoch = (0 if entry is None else entry.producer_epoch) + random.choice((0,) * 12 + (1, 1, -1))
+        if random.random() < 0.4:
+            marker = EndTxnMarker(random.choice((COMMIT, ABORT)), 0)
+            return bytes(build_end_txn_marker(producer, max(0, epoch), marker, T0)), [None, None]
+        sequence = max(0, (0 if entry is None else entry.last_sequence + 1) + random.choice((0,) * 8 + (1, -1)))
+        asked = producer, max(0, sequence - (random.random() < 0.1)), epoch, random.random() < 0.3
+        guards = [log.maybe_start_transaction_verification(*asked) for log in logs]
+        data = batch(
+            b"v", timestamp=T0, producer_id=producer, producer_epoch=epoch, base_sequence=sequence,
+            transactional=random.random() < 0.95,
+        )  # fmt: skip
+        return bytes(data), guards if random.random() < 0.9 else [None, object()]
+
+    for _ in range(150):
+        drawn, found = [draw(producer) for producer in random.sample(range(5), 3)], []
+        for number, log in enumerate(logs):
+            group = [Append(data, False, guard=guards[number]) for data, guards in drawn]
+            append_group(log, [each for each in group if not RecordBatch(each.records).is_control], 0, CLIENT)
+            append_group(log, [each for each in group if RecordBatch(each.records).is_control], 0, COORDINATOR)
+            outcomes = [outcome_of(partial(each.info, 0, 0)) for each in group]
+            encoded = [entry.encoded for entry in log.producers.entries()]
+            found.append(
+                (outcomes, encoded, log.producers.first_unstable_offset, list(log.producers._verifications or ()))
+            )
+            log.maybe_increment_high_watermark(log.local.end)
+        assert found[0] == found[1]
+    assert stored(logs[0]) == stored(logs[1])
+    assert len(list(filter(None, opened))) > 10
 
 
 def test_a_write_holds_a_bounded_number_of_batches(tmp_path, writes):

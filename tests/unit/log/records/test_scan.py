@@ -12,7 +12,7 @@ from odradek.log.errors import DecompressionError, LogError
 from odradek.log.files import _order
 from odradek.log.files.file_records import FileRecords
 from odradek.log.records import _python_scan, _traits
-from odradek.log.records._append_types import TRAITS, AppendOrigin
+from odradek.log.records._append_types import AppendOrigin
 from odradek.log.records._batch_checks import HEADER_FAULTS, apply_rules, concerns_of
 from odradek.log.records._budget import Budget
 from odradek.log.records._codec_readers import XERIAL_HEADER, XERIAL_MAGIC
@@ -78,7 +78,7 @@ def test_the_records_of_a_batch_with_a_trait_to_stop_at_are_not_expanded(native)
     rng = random.Random(0)
     for _ in range(100):
         for scan in (native, _python_scan.scan):
-            assert scan(drawn_batch(rng, NOW), 1 << 20, _traits.EVERYTHING, None)[TRAITS]
+            assert scan(drawn_batch(rng, NOW), 1 << 20, _traits.EVERYTHING, None).traits
 
 
 @pytest.mark.parametrize("config", CONFIGS, ids=range(len(CONFIGS)))
@@ -89,7 +89,7 @@ def test_no_rule_changes_or_refuses_a_batch_that_does_not_concern_its_topic(nati
             found = native(drawn_batch(rng, NOW), config.max_message_bytes, HEADER_FAULTS, Budget(NOW))
         except LogError:
             continue
-        if not found[TRAITS] & concerns:
+        if not found.traits & concerns:
             unconcerned += 1
             assert apply_rules(found, AppendOrigin.CLIENT, config, Budget(NOW)) is found
     assert (unconcerned > 0) == (config in CONFIGS[:4])
