@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import NamedTuple, Protocol
+from weakref import ref
 
 from odradek.broker.config.share_group_keys import OffsetReset
 from odradek.broker.replication._availability import Busy
@@ -15,7 +16,7 @@ from odradek.broker.replication._replica.remote_tier import AwaitedRead, StoreNe
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files.file_range import LogFileRange, MemoryRange
+from odradek.log.files.file_range import LogFileRange, MemoryRange, OpenFile
 from odradek.log.files.handles import pread_fully
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition._damage import suspect
@@ -26,6 +27,7 @@ from odradek.log.records.batch import (
     HEADER,
     HEADER_SIZE,
     LOG_OVERHEAD,
+    MAX_INT32,
     MIN_COUNTED_SIZE,
     TRANSACTIONAL_MASK,
 )
@@ -37,6 +39,8 @@ _CHUNK_BYTES = 8192
 """Read at a time: many headers of small batches, and little of the records of a large one."""
 _READ_BYTES = 1 << 20
 """Of a first attempt. A fetch may allow far more bytes than its records have, and all that is read is checked."""
+_REST_NS = 20_000_000
+"""How long a read serves further fetches."""
 _NOTHING_AHEAD = -1, 0
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 _FETCH_VERSION = 12
@@ -66,6 +70,35 @@ class Span(NamedTuple):
     skipped: Sequence[tuple[int, int]]
 
 
+class _Rest(NamedTuple):
+    """What a read has left for the next fetches, so that they need no search and no check of their own."""
+
+    key: tuple[int, bool, int]
+    """Its first offset, whether it was read committed, and the leader epoch."""
+    until_ns: int
+    file: ref[OpenFile]
+    position: int
+    size: int
+    aborted: Sequence[AbortedTxn]
+
+
+def _rest_of(found: LogReadResult, key: tuple[int, bool, int], until_ns: int) -> _Rest | None:
+    if not found.size or type(records := found.records) is not LogFileRange or (file := records.file) is None:
+        return None
+    return _Rest(key, until_ns, ref(file), records.position, records.size, found.aborted_transactions or ())
+
+
+def _span_in(rest: _Rest, first: int, last: int, max_bytes: int, is_first: bool) -> Span | None:
+    """None if a read of the log may find more, or has damage to report."""
+    if (file := rest.file()) is None:
+        return None
+    try:
+        span = span_of(LogFileRange(file, rest.position, rest.size), first, last, rest.aborted, max_bytes, is_first)
+    except CorruptRecordError:
+        return None
+    return span if span is not None and (span.last_offset >= last or rest.size >= max_bytes) else None
+
+
 class Source(Protocol):
     """What a share partition needs of the log. Every method raises ApiError once this broker no longer leads it."""
 
@@ -91,6 +124,7 @@ class LogSource:
         self._reported: ApiError | None = None
         self._ahead, self._is_reading_ahead = _NOTHING_AHEAD, False
         """The offset and size of the read that has just been prepared. Lock-free: one reader at a time sets both."""
+        self._rest: _Rest | None = None
         self._search: tuple[OffsetReset, list[int | Exception]] | None = None
         """A search of the remote store; the list gets its result."""
 
@@ -105,8 +139,15 @@ class LogSource:
             return _new(Bounds, (partition.leader_epoch, log.log_start_offset, end))
 
     def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
-        (ahead, ahead_size), self._ahead = self._ahead, _NOTHING_AHEAD
+        key, now_ns = (first, committed, self._partition.leader_epoch), self._clock.monotonic_ns()
+        rest, self._rest = self._rest, None
         size = min(max_bytes, _READ_BYTES)
+        if rest is not None and rest.key == key:
+            if now_ns < rest.until_ns and (span := _span_in(rest, first, last, max_bytes, is_first)):
+                self._keep_rest(rest, span)
+                return span
+            size = _READ_BYTES
+        (ahead, ahead_size), self._ahead = self._ahead, _NOTHING_AHEAD
         while True:
             wanted = FetchPartitionData(self._partition.topic_id, first, -1, size, NO_EPOCH)
             defers = first != ahead or size > ahead_size
@@ -122,12 +163,21 @@ class LogSource:
             except Busy:
                 return None
             may_be_cut = found.size >= size or not (found.size or is_first)
-            span = self._span_of(found, first, last)
-            if size == max_bytes or not may_be_cut or (span is not None and span.last_offset >= last):
+            rest = _rest_of(found, key, now_ns + _REST_NS)
+            span = self._span_of(found, first, last, max_bytes, is_first)
+            if size >= max_bytes or not may_be_cut or (span is not None and span.last_offset >= last):
+                if rest is not None and span is not None:
+                    self._keep_rest(rest, span)
                 return span
             size = min(max_bytes, 8 * size)
 
-    def _span_of(self, found: LogReadResult, first: int, last: int) -> Span | None:
+    def _keep_rest(self, read: _Rest, span: Span) -> None:
+        if span.records is not None and not span.skipped:  # so it ends with its records
+            (_, committed, epoch), until_ns, file, position, size, aborted = read
+            key, used = (span.last_offset + 1, committed, epoch), span.records.size
+            self._rest = _new(_Rest, (key, until_ns, file, position + used, size - used, aborted))
+
+    def _span_of(self, found: LogReadResult, first: int, last: int, max_bytes: int, is_first: bool) -> Span | None:
         """Releases `found`."""
         if type(found) is AwaitedRead:
             found.request()
@@ -136,7 +186,8 @@ class LogSource:
                 raise ApiError(found.failure.code, found.failure.message)
             return None
         try:
-            return span_of(found.records, first, last, found.aborted_transactions or ()) if found.size else None
+            aborted = found.aborted_transactions or ()
+            return span_of(found.records, first, last, aborted, max_bytes, is_first) if found.size else None
         except CorruptRecordError:
             if (log := self._partition.log) is not None and found.fetch_offset_metadata is not None:
                 suspect(log, found.fetch_offset_metadata.segment_base_offset)
@@ -190,13 +241,27 @@ class _Header(NamedTuple):
     producer_id: int
 
 
-def span_of(records: LogFileRange | MemoryRange, first: int, last: int, aborted: Sequence[AbortedTxn]) -> Span | None:
-    """The batches of the range that hold the offsets. Goes beyond `last` only while it has found nothing to deliver."""
+def span_of(
+    records: LogFileRange | MemoryRange,
+    first: int,
+    last: int,
+    aborted: Sequence[AbortedTxn],
+    max_bytes: int = MAX_INT32,
+    is_first: bool = True,
+) -> Span | None:
+    """The batches of the range that hold the offsets. Goes beyond `last` only while it has found nothing to deliver.
+
+    They end within `max_bytes`, but with `is_first` the first one may be larger.
+    """
     skipped: list[tuple[int, int]] = []
     following, size = first, 0
-    waiting = sorted((txn.first_offset, txn.producer_id) for txn in aborted if txn.last_offset >= first)
+    waiting = (
+        sorted((txn.first_offset, txn.producer_id) for txn in aborted if txn.last_offset >= first) if aborted else []
+    )
     open_ids: set[int] = set()
     for batch in _headers(records, first):
+        if batch.end_position > max_bytes and (following > first or not is_first):
+            break
         if batch.first_offset > following:
             _skip(skipped, following, batch.first_offset - 1)
             following = batch.first_offset

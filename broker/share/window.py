@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from odradek.broker.share.sessions import ShareSession
     from odradek.timer.scheduler import ScheduledTask
 
-_FIRST = attrgetter("first")
+_FIRST, _STATE = attrgetter("first"), attrgetter("state")
 _AVAILABLE, _ACQUIRED = RecordState.AVAILABLE, RecordState.ACQUIRED
 _ACQUIRE = Event.ACQUIRE
 
@@ -115,13 +115,14 @@ class Window:
 
     def advance(self) -> None:
         """Move the start past finished records, and join the finished runs that remain."""
-        kept: list[Run] = []
-        for run in self.runs:
-            if run.state not in FINAL:
-                kept.append(run)
-            elif not kept:
-                self.start = run.last + 1
-            elif (kept[-1].state, kept[-1].delivery_count) == (run.state, run.delivery_count):
+        runs = self.runs
+        while runs and runs[0].state in FINAL:
+            self.start = runs.pop(0).last + 1
+        if FINAL.isdisjoint(map(_STATE, runs)):
+            return
+        kept = runs[:1]
+        for run in runs[1:]:
+            if run.state in FINAL and (kept[-1].state, kept[-1].delivery_count) == (run.state, run.delivery_count):
                 kept[-1].last, kept[-1].change = run.last, max(kept[-1].change, run.change)
             else:
                 kept.append(run)

@@ -48,6 +48,11 @@ class LogFileRange:
         self.position = position
         self.size = size
 
+    @property
+    def file(self) -> OpenFile | None:
+        """None once it is released."""
+        return self._file
+
     def read(self) -> bytes:
         if self._file is None:
             raise ValueError("the file range has been released")

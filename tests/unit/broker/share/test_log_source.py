@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+from random import Random
 from types import SimpleNamespace
 
 import pytest
 
 from odradek.broker.replication.results import LogReadResult
 from odradek.broker.share.log_source import LogSource, span_of
+from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.files.txn_index import AbortedTxn
@@ -96,9 +98,53 @@ def test_a_batch_with_a_changed_attribute_is_neither_skipped_nor_delivered(tmp_p
         return found
 
     monkeypatch.setattr("odradek.broker.replication._leader.partition_reads.read_records", read_records)
-    source = LogSource(SimpleNamespace(topic_id=None, log=log), harness.clock)
+    source = LogSource(SimpleNamespace(topic_id=None, log=log, leader_epoch=0), harness.clock)
     assert source.read(0, 1, 1000, False, True).last_offset == 1
     harness.clock.advance(20_000)
     with flipped(log.active_segment.path, 22, bit), pytest.raises(CorruptRecordError):
         source.read(0, 1, 1000, False, True)
     assert set(suspected) == {(log.topic_partition, 0)}
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_fetch_that_continues_the_last_read_gets_what_its_own_read_would(tmp_path, monkeypatch, seed):
+    random, harness, reads = Random(seed), Harness(tmp_path, LogConfig()), []
+    log = harness.open()
+
+    def read_records(partition, params, wanted, size, is_first, *_):
+        reads.append(partition)
+        found = LogReadResult(ErrorCode.NONE)
+        found.records = log.read(wanted.fetch_offset, size, min_one_message=is_first).records
+        found.size = found.records.size
+        return found
+
+    def seen(span):
+        return span and (span.records.read(), span.last_offset, span.skipped)
+
+    monkeypatch.setattr("odradek.broker.replication._leader.partition_reads.read_records", read_records)
+    own, other = (SimpleNamespace(topic_id=None, log=log, leader_epoch=0) for _ in range(2))
+    source, first = LogSource(own, harness.clock), 0
+
+    def is_read(committed=False):
+        nonlocal first
+        while log.log_end_offset < first + 40:
+            append(log, *[bytes(random.choice((1, 50, 900)))] * random.randint(1, 3))
+        asked = (
+            first,
+            first + random.randrange(8),
+            random.choice((100, 1000, 1 << 24)),
+            committed,
+            random.random() < 0.8,
+        )
+        reads.clear()
+        span = source.read(*asked)
+        assert seen(span) == seen(LogSource(other, harness.clock).read(*asked))
+        first = first if span is None else span.last_offset + 1
+        return reads[0] is own
+
+    assert 5 < sum(is_read() for _ in range(200)) < 100
+    for change in (lambda: harness.clock.advance(20), lambda: setattr(own, "leader_epoch", 1)):
+        while source._rest is None or source._rest.size < 5000:
+            is_read()
+        change()
+        assert is_read()
