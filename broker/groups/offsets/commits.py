@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from operator import itemgetter
 
@@ -16,13 +16,14 @@ from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.meters import GroupMeters
 from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
 from odradek.broker.groups.offsets.group_offsets import CommittedOffset, OffsetAndMetadata
+from odradek.broker.groups.records._commit_series import SeriesOffsets
 from odradek.broker.groups.records.writer import GroupWriter, OffsetsWrite
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 logger = logging.getLogger("broker.groups.offsets.commits")
 
-Offsets = dict[TopicPartition, OffsetAndMetadata]
+Offsets = Mapping[TopicPartition, OffsetAndMetadata]
 Results = dict[TopicPartition, ErrorCode]
 Commit = tuple[Committer, Offsets, Callable[[Results], None]]
 """One OffsetCommit request: who commits what, and the callback for the results."""
@@ -112,7 +113,8 @@ class OffsetCommits:
         lock is released. None if all are refused, and `on_done` has been called."""
         limit = self._config.offset_metadata_max_chars
         results: Results = {}
-        if limit < 0 or any(map(_METADATA, offsets.values())):
+        metadata = offsets.series.metadata if type(offsets) is SeriesOffsets else map(_METADATA, offsets.values())
+        if limit < 0 or any(metadata):
             for partition, value in offsets.items():
                 if self._is_too_long(value.metadata):
                     results[partition] = ErrorCode.OFFSET_METADATA_TOO_LARGE
@@ -161,7 +163,10 @@ class OffsetCommits:
             error = told(Caller.OFFSET_COMMIT, error)
         else:
             self._meters.offset_commits.mark(len(accepted))
-        results = dict.fromkeys(accepted, error)
+        if type(accepted) is SeriesOffsets and not error:
+            results = accepted.series.successes
+        else:
+            results = dict.fromkeys(accepted, error)
         on_done({**refused, **results} if refused else results)
 
     def _acknowledge(

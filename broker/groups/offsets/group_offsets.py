@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections import namedtuple
-from collections.abc import Callable, Container, Iterable
-from itertools import chain, repeat
-from operator import is_
+from collections.abc import Callable, Container, Iterable, Mapping
+from itertools import chain
 from typing import NamedTuple
 
 from odradek.log.topic_partition import TopicPartition
@@ -47,7 +46,7 @@ class CommittedOffset(NamedTuple):
     value: OffsetAndMetadata
 
 
-_COMMITTED = repeat(CommittedOffset)
+_Offsets = Mapping[TopicPartition, OffsetAndMetadata]
 
 
 def commit_timestamp(commit: CommittedOffset) -> int:
@@ -61,28 +60,67 @@ class GroupOffsets:
     A commit is pending from its append until the acknowledgement. A commit of a transaction stays pending for its
     producer, first without a batch offset, until the marker. A plain commit that reached the log but was not
     acknowledged in time is unconfirmed: it is not served yet, but a load would find it.
+
+    The commits of a series (`records/_commit_series.py`) are noted whole. Only a reader makes their entries, so even
+    reading `committed` and `pending` needs the lock.
     """
 
-    __slots__ = ("_earlier", "_group_id", "_latest", "committed", "pending", "pending_txn", "unconfirmed")
+    __slots__ = (
+        "_awaited",
+        "_committed",
+        "_earlier",
+        "_group_id",
+        "_noted",
+        "_pending",
+        "_series",
+        "pending_txn",
+        "unconfirmed",
+    )
 
     def __init__(self, group_id: str) -> None:
         self._group_id = group_id
-        self._latest = -1
-        """The last batch whose offsets have taken effect since the load."""
-        self.committed: dict[TopicPartition, CommittedOffset] = {}
-        self.pending: dict[TopicPartition, OffsetAndMetadata] = {}
+        self._committed: dict[TopicPartition, CommittedOffset] = {}
+        self._series: dict[object, tuple[int, _Offsets]] | None = None
+        """The last acknowledged commit of each series, after its batch's offset. `_committed` has their partitions."""
+        self._noted = 0
+        """Offsets in `_series`."""
+        self._pending: dict[TopicPartition, OffsetAndMetadata] = {}
+        self._awaited: _Offsets | None = None
+        """A commit of a series, while no other is pending."""
         self.pending_txn: dict[int, dict[TopicPartition, CommittedOffset]] = {}
         self.unconfirmed: dict[TopicPartition, CommittedOffset] = {}
         self._earlier: dict[tuple[int | None, TopicPartition], list[CommittedOffset]] = {}
         """Commits that a pending one replaces unless its append fails, by producer (None if plain) and partition."""
 
     def __len__(self) -> int:
-        return len(self.committed)
+        """Lock-free."""
+        return len(self._committed)
+
+    @property
+    def committed(self) -> dict[TopicPartition, CommittedOffset]:
+        if self._series is not None:
+            self._take_series()
+        return self._committed
+
+    @committed.setter
+    def committed(self, commits: dict[TopicPartition, CommittedOffset]) -> None:
+        self._committed, self._series, self._noted = commits, None, 0
+
+    @property
+    def pending(self) -> dict[TopicPartition, OffsetAndMetadata]:
+        if self._awaited is not None:
+            self._pending.update(self._awaited.items())
+            self._awaited = None
+        return self._pending
+
+    @pending.setter
+    def pending(self, offsets: dict[TopicPartition, OffsetAndMetadata]) -> None:
+        self._pending, self._awaited = offsets, None
 
     @property
     def is_empty(self) -> bool:
         """No offsets and none on their way."""
-        return not (self.committed or self.pending or self.pending_txn or self.unconfirmed)
+        return not (self._committed or self._pending or self._awaited or self.pending_txn or self.unconfirmed)
 
     def get(self, partition: TopicPartition) -> OffsetAndMetadata | None:
         found = self.committed.get(partition)
@@ -108,26 +146,33 @@ class GroupOffsets:
 
     # --- plain commits ---
 
-    def prepare(self, offsets: dict[TopicPartition, OffsetAndMetadata]) -> None:
+    def prepare(self, offsets: _Offsets) -> None:
+        if self._awaited is None and not self._pending and hasattr(offsets, "series"):
+            self._awaited = offsets
+            return
         pending = self.pending
         if pending:
             for partition in pending.keys() & offsets.keys():
                 self._earlier.setdefault((None, partition), []).append(CommittedOffset(-1, pending[partition]))
-        pending.update(offsets)
+        pending.update(offsets.items())
 
     def appended(self, partition: TopicPartition, commit: CommittedOffset) -> None:
         """The commit is in the log and acknowledged."""
         self.all_appended({partition: commit.value}, commit.batch_offset)
 
-    def all_appended(self, offsets: dict[TopicPartition, OffsetAndMetadata], batch_offset: int) -> None:
+    def all_appended(self, offsets: _Offsets, batch_offset: int) -> None:
         """The batch with these offsets is in the log and acknowledged."""
-        pending, values = self.pending, offsets.values()
-        is_alone = len(pending) == len(offsets) and not self._earlier and all(map(is_, pending.values(), values))
-        if is_alone and batch_offset > self._latest:
-            self.committed.update(zip(offsets, map(_new, _COMMITTED, zip(repeat(batch_offset), values))))  # noqa: B905
-            self._latest = batch_offset
-            pending.clear()
-            return
+        if offsets is self._awaited:
+            series = offsets.series  # type: ignore[attr-defined]
+            if self._series is not None and series in self._series:  # whose commit was acknowledged before this began
+                self._series[series], self._awaited = (batch_offset, offsets), None
+                return
+            if self._noted > len(self._committed):  # so some are outdated
+                self._take_series()
+            self._series = self._series or {}
+            self._series[series] = batch_offset, offsets
+            self._noted += len(offsets)
+        pending = self.pending
         for partition, value in offsets.items():
             if pending.get(partition) is value:
                 del pending[partition]
@@ -159,7 +204,7 @@ class GroupOffsets:
 
     # --- commits of a transaction ---
 
-    def prepare_txn(self, producer_id: int, offsets: dict[TopicPartition, OffsetAndMetadata]) -> None:
+    def prepare_txn(self, producer_id: int, offsets: _Offsets) -> None:
         of_producer = self.pending_txn.setdefault(producer_id, {})
         for partition, value in offsets.items():
             if partition in of_producer:
@@ -254,10 +299,15 @@ class GroupOffsets:
         return found
 
     def _take(self, partition: TopicPartition, commit: CommittedOffset) -> None:
-        current = self.committed.get(partition)
+        current = self._committed.get(partition)
         if current is None or current.batch_offset < commit.batch_offset:
-            self.committed[partition] = commit
-            self._latest = max(self._latest, commit.batch_offset)
+            self._committed[partition] = commit
+
+    def _take_series(self) -> None:
+        for batch_offset, offsets in (self._series or {}).values():
+            for partition, value in offsets.items():
+                self._take(partition, _new(CommittedOffset, (batch_offset, value)))
+        self._series, self._noted = None, 0
 
     def _values_of(self, partition: TopicPartition) -> list[OffsetAndMetadata]:
         stores = (self.committed, self.unconfirmed, *self.pending_txn.values())

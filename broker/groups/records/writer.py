@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
 
 from odradek.broker.config.kafka4 import never
 from odradek.broker.coordinator.append_errors import Caller, told
@@ -153,7 +154,7 @@ class GroupWriter:
                 on_done(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
                 continue
             try:
-                encode = offsets.series.batch if type(offsets) is SeriesOffsets else offsets_batch
+                encode: Any = offsets.series.batch if type(offsets) is SeriesOffsets else offsets_batch
                 batches.append((encode(group_id, offsets, version, now, config.compression_codec), on_done))
             except Exception:
                 logger.exception("the offsets of group %s could not be encoded", group_id)

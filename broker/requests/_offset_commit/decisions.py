@@ -27,12 +27,27 @@ _DECISION_BYTES, _OFFSET_BYTES = 1500, 600
 
 
 class Decision:
-    """An admitted commit without its offsets; immutable. `partition` is that of the offsets topic."""
+    """An admitted commit without its offsets. `partition` is that of the offsets topic.
 
-    __slots__ = ("_constants", "_size", "_unpack", "_version", "committer", "cost", "partition", "reply", "series")
+    `misses` counts the connection's other commits since the last repeated one.
+    """
+
+    __slots__ = (
+        "_constants",
+        "_size",
+        "_unpack",
+        "_version",
+        "committer",
+        "cost",
+        "misses",
+        "partition",
+        "reply",
+        "series",
+    )
 
     def __init__(self, request: Request, parsed: ParsedCommit, partition: int, offsets: Offsets, reply: Reply) -> None:
         self.committer, self.partition, self.reply = parsed.committer, partition, reply
+        self.misses = 0
         self.series = CommitSeries(offsets)
         self._size, self._version = request.size, request.header.api_version
         self._unpack = layout_of(parsed, request.body_offset).unpack
@@ -81,8 +96,16 @@ class Decisions:
             return self
         return Decisions(broker)
 
+    def wants(self, connection: ConnectionInfo) -> bool:
+        """Count a commit that repeats nothing. Of a connection that sends only such, few are worth a decision."""
+        if (last := self.by_connection.get(connection)) is None:
+            return True
+        last.misses += 1
+        return last.misses <= 2 or last.misses % 16 == 0
+
     def keep(self, connection: ConnectionInfo, decision: Decision) -> None:
         last = self.by_connection.pop(connection, None)
+        decision.misses = 0 if last is None else last.misses
         self._cost += decision.cost - (0 if last is None else last.cost)
         if self._cost <= MAX_KEPT_BYTES:
             self.by_connection[connection] = decision

@@ -11,9 +11,10 @@ from itertools import chain
 from threading import get_ident
 from typing import Any, Final
 
-from odradek.broker.groups.offsets.commits import Commit, Offsets, Results
-from odradek.broker.groups.offsets.group_offsets import OffsetWithTopicId
+from odradek.broker.groups.offsets.commits import Commit, Results
+from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata, OffsetWithTopicId
 from odradek.broker.groups.offsets.zookeeper import commit_to_zookeeper
+from odradek.broker.groups.records._commit_series import SeriesOffsets
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests._offset_commit.decisions import Decision, Decisions
 from odradek.broker.requests._offset_commit.responses import Reply, send, topic_result
@@ -64,7 +65,7 @@ class Commits:
         now, version, snapshot = self._now_ms, call.header.api_version, self._snapshot
         # For ever is often the largest number; Kafka's sum overflows then.
         expiry = None if retention_ms == -1 else min(now + retention_ms, MAX_INT64)
-        offsets: Offsets = {}
+        offsets: dict[TopicPartition, OffsetAndMetadata] = {}
         refused: Results = {}
         unknown = []
         for topic, indexes, numbers, epochs, metadata, timestamps in topics:
@@ -90,13 +91,19 @@ class Commits:
         else:
             self.waiting[call] = partition, reply
             self._by_partition.setdefault(partition, []).append((committer, offsets, partial(self._on_results, call)))
-            if self._decisions is not None and encoded and not (refused or unknown) and expiry is None:
+            is_plain = encoded and not (refused or unknown) and expiry is None
+            if is_plain and self._decisions is not None and self._decisions.wants(call.connection):
                 self._decisions.keep(call.connection, Decision(call.raw, parsed, partition, offsets, reply))
 
     def repeat(self, call: Call[Any], decision: Decision, numbers: Sequence[int]) -> None:
         """`add` for an authorized request that differs from the decided one only in the `numbers` of its offsets."""
+        decision.misses = 0
         self.waiting[call] = decision.partition, decision.reply
-        commit = decision.committer, decision.series.commit(numbers, self._now_ms), partial(self._on_results, call)
+        commit = (
+            decision.committer,
+            SeriesOffsets(decision.series, numbers, self._now_ms),
+            partial(self._on_results, call),
+        )
         self._by_partition.setdefault(decision.partition, []).append(commit)
 
     def store(self) -> None:

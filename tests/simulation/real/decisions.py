@@ -50,7 +50,7 @@ class KeptDecisions:
         def checked_repeat(commits: Commits, call: Any, decision: Any, numbers: Any) -> None:
             repeat(commits, call, decision, numbers)
             committer, offsets, _ = commits._by_partition[decision.partition][-1]
-            rows = [(tp.partition, *value[:3]) for tp, value in offsets.items()]
+            rows = [(tp.partition, *value[:3]) for tp, value in offsets.series.values(offsets.numbers, 0).items()]
             sent = from_message(call.raw.message, call.version)
             sent_rows = [row for _, *columns, _ in sent.topics for row in zip(*columns, strict=True)]
             if (committer, rows, decision.reply[0]) != (sent.committer, sent_rows, parse_commit(call.raw).response):
@@ -90,7 +90,7 @@ def stale_decisions(kept: Decisions) -> list[str]:
         group_id = decision.committer.group_id
         if decision.partition != owned.partition_of(group_id) or not all(
             cache.contains(*tp) and value.topic_id == cache.snapshot.topic_ids.get(tp.topic, ZERO_UUID)
-            for tp, value in decision.series.commit(count(), 0).items()
+            for tp, value in decision.series.values(count(), 0).items()
         ):
             found.append(f"the kept decision on a commit of group {group_id} is out of date")
     return found

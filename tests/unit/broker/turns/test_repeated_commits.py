@@ -5,8 +5,13 @@ from random import Random
 
 import pytest
 
-from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata, OffsetWithTopicId
-from odradek.broker.groups.records._commit_series import CommitSeries
+from odradek.broker.groups.offsets.group_offsets import (
+    CommittedOffset,
+    GroupOffsets,
+    OffsetAndMetadata,
+    OffsetWithTopicId,
+)
+from odradek.broker.groups.records._commit_series import CommitSeries, SeriesOffsets
 from odradek.broker.groups.records.offset_batches import offsets_batch
 from odradek.broker.requests._offset_commit import decisions
 from odradek.broker.requests._offset_commit.storing import Commits
@@ -160,7 +165,7 @@ def test_the_decisions_stay_within_their_memory(broker, monkeypatch, group, coun
             offsets = {TopicPartition("a", n): OffsetWithTopicId(1, 1, "", 1, None, b"i" * 16) for n in range(count)}
             parsed = parse_commit(request)
             decision = decisions.Decision(request, parsed, 0, offsets, (parsed.response, {}, []))
-            decision.series.batch(group, offsets, 4, 0, 0)
+            decision.series.batch(group, SeriesOffsets(decision.series, range(count), 0), 4, 0, 0)
             kept.keep(object(), decision)
         used = tracemalloc.get_traced_memory()[0]
     finally:
@@ -183,9 +188,53 @@ def test_a_kept_batch_equals_a_new_one(count):
     series = CommitSeries(first)
     for now, (version, codec) in enumerate([(3, 0), (3, 0), (4, 0), (4, 1), (2, 3), (1, 0)]):
         numbers = [random.randrange(-1, 1 << 63) for _ in first]
-        commit = series.commit(numbers, now)
+        commit = SeriesOffsets(series, numbers, now)
         assert [OffsetAndMetadata(*each[:5]) for each in commit.values()] == [
             OffsetAndMetadata(number, each.leader_epoch, each.metadata, now)
             for number, each in zip(numbers, first.values(), strict=True)
         ]
         assert series.batch("g", commit, version, 9, codec) == offsets_batch("g", commit, version, 9, codec)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_offsets_that_are_noted_whole_equal_those_that_are_entered(seed):
+    random, (noted, entered), flying = Random(seed), (GroupOffsets("g") for _ in range(2)), []
+    partitions = [TopicPartition("a", index) for index in range(6)]
+
+    def a_series():
+        value = OffsetWithTopicId(0, random.randrange(9), "", 0, None, b"i" * 16)
+        return CommitSeries(dict.fromkeys(random.sample(partitions, random.randint(1, 3)), value))
+
+    series, were_noted = [a_series() for _ in range(3)], 0
+    for at in range(3000):
+        draw = random.random()
+        if draw < 0.02:
+            series[random.randrange(3)] = a_series()
+        elif draw < 0.04:
+            assert noted.remove(gone := random.sample(partitions, 2)) == entered.remove(gone)
+        elif draw < 0.06:
+            assert (noted.committed, noted.pending) == (entered.committed, entered.pending)
+        elif draw < 0.08:
+            for each in (noted, entered):
+                each.prepare_txn(1, {partitions[0]: (value := OffsetAndMetadata(at))})
+                each.appended_txn(1, partitions[0], CommittedOffset(at, value))
+                each.complete_txn(1, True)
+        elif draw < 0.15 or not flying:
+            one = random.choice(series)
+            commit = SeriesOffsets(one, [random.randrange(3) for _ in one.successes], 0)
+            flying.append((at, commit, one.values(commit.numbers, 0)))
+            noted.prepare(commit)
+            entered.prepare(flying[-1][2])
+        else:
+            batch_offset, *commits = flying.pop(random.randrange(len(flying)))
+            for each, commit in zip((noted, entered), commits, strict=True):
+                if draw < 0.95:
+                    each.all_appended(commit, batch_offset)
+                else:
+                    for partition, value in commit.items():
+                        each.failed(partition, value, batch_offset)
+                    each.confirm()
+            were_noted += commits[0]._values is None
+        assert (len(noted), noted.is_empty) == (len(entered), entered.is_empty)
+        assert noted._noted <= 6 + 3
+    assert were_noted > 200
