@@ -27,6 +27,11 @@ class LinearPattern:
     def __init__(self, parts: list[tuple[Any, bool]]) -> None:
         self._parts = parts
 
+    @property
+    def conditions(self) -> list[tuple[bytes, bool]]:
+        """Each in RE2's spelling, and whether it must match."""
+        return [(part.pattern, is_wanted) for part, is_wanted in self._parts]
+
     def search(self, text: str) -> bool:
         data = text.encode(errors="surrogatepass")
         return all((part.search(data) is not None) == is_wanted for part, is_wanted in self._parts)

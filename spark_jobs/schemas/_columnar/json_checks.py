@@ -1,7 +1,7 @@
 """Divides the assertions of a translated JSON schema between the loop and the row decoder's validator.
 
-The loop checks types, the properties of objects and the number of items. For any other assertion, the validator of
-just that subschema sees just those values.
+The loop checks types, the properties of objects and the number of items, and Arrow matches patterns. For any other
+assertion, the validator of just that subschema sees just those values.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from odradek.schemas._json_costs import linear
 from odradek.schemas._json_nodes import NOTHING, Node
+from odradek.schemas._json_patterns import python_pattern
 from odradek.spark_jobs.schemas._columnar import arrays
 from odradek.spark_jobs.schemas._columnar import json_loop as loop
 
@@ -50,6 +52,13 @@ def keywords(schema: Node, kind: int) -> set[str]:
     return schema.keys() - {"type", "allOf"} - (_OF_SOME_KIND - _OF_KIND.get(kind, set()))
 
 
+def _match(pattern: bytes, is_wanted: bool, texts: pa.Array) -> None:
+    """Arrow has RE2 too, so this takes linear time."""
+    if texts.null_count < len(texts):
+        matches = pc.match_substring_regex(texts, pattern).fill_null(is_wanted)
+        arrays.refuse(matches.to_numpy(zero_copy_only=False) != is_wanted)
+
+
 class Checks:
     """For the subschemas of one schema. `compile` gives the validator of one."""
 
@@ -80,10 +89,13 @@ class Checks:
 
     def of_values(self, schema: Node, kind: int) -> Callable[[pa.Array], None]:
         """Refuses the integers, floats or strings that break the schema."""
+        pattern = linear(python_pattern(schema["pattern"])) if kind == loop.STRING and "pattern" in schema else None
+        if pattern is not None:
+            schema = {keyword: each for keyword, each in schema.items() if keyword != "pattern"}
         validate, own = self._validator(schema), keywords(schema, kind)
         is_interval = own <= _BOUNDS | _LENGTHS and "allOf" not in schema
 
-        def check(values: pa.Array) -> None:
+        def check_rest(values: pa.Array) -> None:
             if is_interval and values.null_count < len(values):
                 sizes = pc.utf8_length(values) if kind == loop.STRING else values
                 with contextlib.suppress(*arrays.MISFITS):  # if the extremes are valid, all are
@@ -91,6 +103,12 @@ class Checks:
                         validate("x" * each if kind == loop.STRING else each)
                     return
             arrays.each_value(values, validate, None)
+
+        checks: list[Callable[[pa.Array], None]] = [check_rest]
+        checks += [functools.partial(_match, *each) for each in (pattern.conditions if pattern else ())]
+
+        def check(values: pa.Array) -> None:
+            arrays.each_built(checks, values)
 
         return check
 

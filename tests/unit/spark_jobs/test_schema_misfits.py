@@ -16,6 +16,9 @@ from odradek.schemas.framing import frame_head
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF, FolderRegistry, HttpRegistry, Schema
 from odradek.schemas.values import ValueDecoder, ValueEncoder
 from odradek.spark_jobs.decode.columns import timestamps
+from odradek.spark_jobs.schemas._columnar.arrays import RefusedError
+from odradek.spark_jobs.schemas._columnar.json_checks import Checks
+from odradek.spark_jobs.schemas._columnar.json_loop import STRING
 from odradek.spark_jobs.schemas._columnar.program import Program
 from odradek.spark_jobs.schemas.apply import NULL, Decode, make_decoder
 from odradek.spark_jobs.tables._layout import Column, split_columns
@@ -141,12 +144,27 @@ def test_re2_matches_what_python_matches():
     ]
     heads = ["", "^", "^(?=.*a)", r"^(?!\s*$)(?=a|b)"]
     for _ in range(300):
-        pattern = python_pattern(rng.choice(heads) + "".join(rng.choices(parts, k=3)))
+        pattern = python_pattern(given := rng.choice(heads) + "".join(rng.choices(parts, k=3)))
         if (linear := _json_costs.linear(pattern)) is None:
             assert "|" in pattern
             continue
-        for text in ("".join(rng.choices("abéÉ1 \n.(\U0001f600\ud800", k=rng.randint(0, 4))) for _ in range(20)):
+        texts = ["".join(rng.choices("abéÉ1 \n.(\U0001f600\ud800", k=rng.randint(0, 4))) for _ in range(20)]
+        for text in texts:
             assert linear.search(text) == bool(re.search(pattern, text)), (pattern, text)
+        column, refused = [None, *(text for text in texts if "\ud800" not in text)], set()
+        try:
+            Checks(lambda node: compiled(node, ())).of_values({"pattern": given}, STRING)(pa.array(column))
+        except RefusedError as error:
+            refused = set(error.positions)
+        assert refused == {row for row, text in enumerate(column) if row and not re.search(pattern, text)}, pattern
+
+
+def test_a_column_is_matched_at_once(monkeypatch):
+    monkeypatch.delattr(_json_costs.LinearPattern, "search")
+    schema = record(JSON, {"type": "string", "pattern": "^(?!b)[a-z]+$", "maxLength": 3})
+    work = Decode(FolderRegistry({1: schema}, {}, schema.text), schema, None, "value", "value", NULL, None)
+    found, errors = work.decode(work._decoder(), pa.array([frame_head(1) + b'{"x": "abc"}']))
+    assert (found.to_pylist(), errors) == ([{"x": "abc"}], {})
 
 
 def test_records_with_different_faults_need_one_more_run(monkeypatch):
