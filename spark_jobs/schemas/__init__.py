@@ -116,8 +116,8 @@ def to_schema_registry(
 
     The schema is a ``version`` of a ``subject``, the one with an id, or the subject's version with the text ``schema``.
     With ``register``, this call adds the text to the subject if its compatibility level allows that; without a text,
-    it derives one from the column's type. ``format`` is that of the text: ``"avro"`` (default), ``"protobuf"`` or
-    ``"json"``.
+    it derives one from the column's type. ``format`` is that of the text: ``"avro"``, ``"protobuf"`` or
+    ``"json"``. The default is the subject's, and Avro for a new one.
 
     Fields match by name. Null stays null, which is a tombstone. A value that does not fit is never rounded: it fails
     the query (``mode="fail"``), becomes null too (``"null"``), or goes as JSON to a topic (``"dead-letter"``). The

@@ -4,6 +4,7 @@ import json
 from datetime import UTC, datetime
 from decimal import Decimal
 
+import pyarrow as pa
 import pytest
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer
@@ -18,6 +19,7 @@ from odradek.schemas.protobuf import compile_schema
 from odradek.schemas.registry import HttpRegistry
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.schemas import from_schema_registry, to_schema_registry
+from odradek.spark_jobs.schemas._encoding.choice import Choice
 from tests.spark.topics import fill, in_order, make_topic, reader
 
 AT = datetime(2026, 1, 2, 3, 4, 5, 6, tzinfo=UTC)
@@ -28,7 +30,7 @@ COMMON = {"id": 0, "note": 'é"', "items": [{"sku": "a"}], "tags": {"k": "v"}, "
 READ = {
     "avro": {**COMMON, "at": AT, "price": Decimal("1.25")},
     "json": {**COMMON, "price": 1.25},
-    "protobuf": {**{k: v for k, v in COMMON.items() if k != "id"}, "price": {"value": "fQ==", "scale": 2}},
+    "protobuf": {**COMMON, "price": {"value": "fQ==", "scale": 2}},
 }
 SMALL = json.dumps({"type": "record", "name": "Small", "fields": [{"name": "n", "type": "int"}]})
 
@@ -123,3 +125,31 @@ def test_unusual_types_cross_to_spark_and_back(spark, tmp_path):
     data = b"\0\0\0\0\1" + b"\0" + b"\2\2k\0" + b"\2\4" + b"\2" * 58 + b"\2" + b"\0" * 58
     typed = from_schema_registry(spark.createDataFrame([(data,)], "value binary"), str(tmp_path), schema_id=1)
     assert to_schema_registry(typed, str(tmp_path), schema_id=1).first().value == data
+
+
+def chosen(registry, subject, kind, text=None, name=None):
+    choice = Choice(subject, "latest", None, text, name, True, None)
+    return choice.schema(HttpRegistry(registry.url), kind)
+
+
+@pytest.mark.parametrize("name", READ)
+def test_a_derived_schema_follows_its_subject_and_not_sparks_nullability(shared_registry, name):
+    subject, nullable, required = f"evolving-{name}", pa.field("a", pa.int32()), pa.field("a", pa.int32(), False)
+    SchemaRegistryClient({"url": shared_registry.url}).set_compatibility(subject, "BACKWARD")
+    first = chosen(shared_registry, subject, pa.struct([nullable]), name=name)
+    assert chosen(shared_registry, subject, pa.struct([required]), name=name) == first
+    wider = chosen(shared_registry, subject, pa.struct([required, required.with_name("literal")]))
+    assert (wider.kind, wider.id > first.id) == (first.kind, True)
+
+
+def test_slips_with_a_schema_register_nothing(shared_registry):
+    kind = pa.struct([("n", pa.int32())])
+    with pytest.raises(UnsupportedSchemaError, match="only tombstones"):
+        chosen(shared_registry, "slips", pa.null())
+    for text in ('syntax = "proto3"; message M { int32 n = 1; }', '{"type": "object"}'):
+        with pytest.raises(UnsupportedSchemaError, match=r"^the text is not a valid Avro schema.*; for .* set format"):
+            chosen(shared_registry, "slips", kind, text)
+    with pytest.raises(ValueError, match="schema is empty"):
+        chosen(shared_registry, "slips", kind, " ")
+    assert "slips" not in SchemaRegistryClient({"url": shared_registry.url}).get_subjects()
+    assert chosen(shared_registry, "slips", kind, f"\ufeff{SMALL}\r\n") == chosen(shared_registry, "slips", kind, SMALL)

@@ -41,14 +41,12 @@ class Choice:
             raise ValueError("specify the schema with either subject or schema_id")
         if (self.text is not None or self.register) and (self.subject is None or self.version != "latest"):
             raise ValueError("schema and register=True need a subject, and neither version nor schema_id")
-        if self._kind not in (AVRO, PROTOBUF, JSON):
+        if self.format is not None and self.format.upper() not in (AVRO, PROTOBUF, JSON):
             raise ValueError(f"format is {self.format!r}; expected avro, protobuf or json")
         if not isinstance(self.text, str | None):
             raise ValueError(f"schema must be the schema's text, not a {type(self.text).__name__}")
-
-    @property
-    def _kind(self) -> str:
-        return AVRO if self.format is None else self.format.upper()
+        if self.text is not None and not self.text.strip():
+            raise ValueError("schema is empty; omit it to derive one from the column")
 
     def schema(self, registry: Registry, column: pa.DataType) -> Schema:
         """One that the column's type fits. Raises RegistryError and UnsupportedSchemaError."""
@@ -57,39 +55,52 @@ class Choice:
         elif self.text is None and not self.register:
             found = registry.by_subject(str(self.subject), self.version)
         else:
-            found = self._with_text(registry, self.text or self._derived(registry, column), column)
-        if self.format is not None and found.kind != self._kind:
+            found = self._with_text(registry, self._wanted(registry, column), column)
+        if self.format is not None and found.kind != self.format.upper():
             raise UnsupportedSchemaError(f"format is {self.format!r}, but schema {found.id} is {found.kind}")
         writer(found, column, self.message)
         return found
 
-    def _derived(self, registry: Registry, column: pa.DataType) -> str:
+    def _wanted(self, registry: Registry, column: pa.DataType) -> Schema:
+        """The given or derived text, by default in the subject's format. It has no id yet."""
         previous = None
-        if self._kind == PROTOBUF:
-            with contextlib.suppress(UnknownSchemaError):
-                previous = registry.by_subject(str(self.subject), "latest")
+        with contextlib.suppress(UnknownSchemaError):
+            previous = registry.by_subject(str(self.subject), "latest")
+        kind = self.format.upper() if self.format else previous.kind if previous else AVRO
+        if self.text is not None:
+            return Schema(0, kind, self.text.removeprefix("\ufeff"))
         try:
-            return derived_schema(self._kind, column, previous)
+            return Schema(0, kind, derived_schema(kind, column, previous))
         except ValueError as error:
             raise UnsupportedSchemaError(f"no schema can be derived from the column: {error}") from None
 
-    def _with_text(self, registry: Registry, text: str, column: pa.DataType) -> Schema:
+    def _with_text(self, registry: Registry, wanted: Schema, column: pa.DataType) -> Schema:
         subject = str(self.subject)
         if isinstance(registry, FolderRegistry):
             for each in map(registry.by_id, registry.subjects.get(subject, ())):
-                if (each.kind, each.text.strip()) == (self._kind, text.strip()):
+                if (each.kind, each.text.strip()) == (wanted.kind, wanted.text.strip()):
                     return each
             raise RegistryError(f"the folder has no version of {subject} with this schema; registering needs a URL")
-        admin, content = RegistryAdmin(**vars(registry)), {"schema": text, "schemaType": self._kind}
+        admin, content = RegistryAdmin(**vars(registry)), {"schema": wanted.text, "schemaType": wanted.kind}
         try:
             if (found := admin.look_up(subject, content)) is not None:
                 return registry.by_id(found.id)
             if not self.register:
                 raise UnknownSchemaError(f"{subject} has no version with this schema; pass register=True to add it")
-            writer(Schema(0, self._kind, text), column, self.message)  # a schema that does not fit is not registered
+            self._check_fit(wanted, column)
             return registry.by_id(admin.register(subject, content))
         except RefusedError as error:
             raise RegistryError(f"the registry refused the schema for the subject {subject}: {error}") from None
+
+    def _check_fit(self, wanted: Schema, column: pa.DataType) -> None:
+        """A schema that does not fit is not registered."""
+        try:
+            writer(wanted, column, self.message)
+        except UnsupportedSchemaError as error:
+            if (reason := str(error).removeprefix(f"schema {wanted.id} ")) == str(error):
+                raise
+            cure = "" if self.format else "; for a text of another kind, set format"
+            raise UnsupportedSchemaError(f"the text {reason}{cure}") from None
 
 
 def column_type(kind: Any) -> pa.DataType:

@@ -1,4 +1,8 @@
-"""The schema for a column's type. The functions raise ValueError for a type that the format lacks."""
+"""The schema for a column's type. The functions raise ValueError for a type that the format lacks.
+
+Every field is nullable. Spark's nullability changes with a literal, a filter or a ``coalesce``, and a registry would
+refuse the changed schema.
+"""
 
 from __future__ import annotations
 
@@ -44,6 +48,8 @@ _RESERVED_NUMBERS = range(19_000, 20_000)
 
 def derived_schema(format_: str, kind: pa.DataType, previous: Schema | None) -> str:
     """Protobuf's fields keep the numbers that they have in the `previous` version."""
+    if kind == pa.null():
+        raise ValueError("it has only tombstones, and so no type; cast it, or use the subject without register=True")
     if format_ == AVRO:
         return json.dumps(_avro(kind, NAME, set()))
     if format_ != PROTOBUF:
@@ -73,14 +79,15 @@ def _unused(name: str, taken: set[str]) -> str:
 def _avro(kind: pa.DataType, name: str, taken: set[str]) -> Any:
     def of(field: pa.Field, name: str) -> Any:
         found = _avro(field.type, name, taken)
-        return ["null", found] if field.nullable and found != "null" else found
+        return ["null", found] if found != "null" else found
 
     if pa.types.is_struct(kind):
         name, fields = _unused(name, taken), []
         for each in kind:
             with v.in_field(each.name):
-                default = {"default": None} if each.nullable else {}
-                fields.append({"name": _identifier(each.name), "type": of(each, f"{name}_{each.name}"), **default})
+                fields.append(
+                    {"name": _identifier(each.name), "type": of(each, f"{name}_{each.name}"), "default": None}
+                )
         return {"type": "record", "name": name, "fields": fields}
     if pa.types.is_map(kind) and v.is_text(kind.key_type):
         return {"type": "map", "values": of(kind.item_field, name)}
@@ -96,7 +103,7 @@ def _avro(kind: pa.DataType, name: str, taken: set[str]) -> Any:
 def _json(kind: pa.DataType) -> dict[str, Any]:
     def of(field: pa.Field) -> dict[str, Any]:
         found = _json(field.type)
-        return {"oneOf": [{"type": "null"}, found]} if field.nullable and field.type != pa.null() else found
+        return {"oneOf": [{"type": "null"}, found]} if field.type != pa.null() else found
 
     if pa.types.is_struct(kind):
         properties = {}
@@ -104,8 +111,7 @@ def _json(kind: pa.DataType) -> dict[str, Any]:
             with v.in_field(each.name):
                 properties[each.name] = of(each)
         # Only a closed object can gain a property compatibly.
-        required = [each.name for each in kind if not each.nullable]
-        return {"type": "object", "properties": properties, "required": required, "additionalProperties": False}
+        return {"type": "object", "properties": properties, "additionalProperties": False}
     if pa.types.is_map(kind):
         return {"type": "object", "additionalProperties": of(kind.item_field)}
     if pa.types.is_list(kind):
@@ -145,7 +151,7 @@ def _reserved(message: Any) -> list[tuple[int, int]]:
 
 def _field(field: pa.Field, number: int, before: Any, taken: set[str]) -> list[str]:
     name, kind, lines, options = _identifier(field.name), field.type, [], ""
-    form = "optional {}" if field.nullable and not pa.types.is_struct(kind) else "{}"
+    form = "{}" if pa.types.is_struct(kind) else "optional {}"
     if pa.types.is_map(kind):
         if not (v.is_text(kind.key_type) or pa.types.is_integer(kind.key_type) or kind.key_type == pa.bool_()):
             raise v.mismatch(kind, "Protobuf")
