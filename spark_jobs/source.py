@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from pyspark.sql.types import StructType
 
+from odradek.spark_jobs._garbage import freeze_imports
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, register_source, require_pushdown
 from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read, check_names, ignored_options
 from odradek.spark_jobs.options import ReadOptions
@@ -37,6 +38,10 @@ class OdradekDataSource(DataSource):
     @classmethod
     def name(cls) -> str:
         return FORMAT
+
+    def __init__(self, options: dict[str, str]) -> None:
+        super().__init__(options)
+        freeze_imports()
 
     def schema(self) -> StructType:
         _check_definition(self.options, FORMAT)

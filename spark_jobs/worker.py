@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import contextlib
-import gc
 from collections.abc import Iterator
 
 from pyspark import TaskContext
 
 from odradek.network.allocator import keep_freed_memory
 from odradek.spark_jobs import _warmup
+from odradek.spark_jobs._garbage import freeze_imports
 
-_state = {"memory": False, "garbage": False}
+_state = {"memory": False}
 
 
 @contextlib.contextmanager
 def task() -> Iterator[None]:
     """Around the work of a task. What it sets up lasts as long as the worker process.
 
-    Freed memory is kept for the next buffer, as fresh pages cost more than what is done with them. After the first
-    task, what the worker has imported is left out of further garbage collections: Spark collects after every task
-    before the worker takes the next one, which with all of that loaded takes 64 to 79 ms each time.
+    Freed memory is kept for the next buffer, as fresh pages cost more than what is done with them.
     """
     if not _state["memory"]:
         _state["memory"] = True
@@ -29,6 +27,4 @@ def task() -> Iterator[None]:
     try:
         yield
     finally:
-        if not _state["garbage"]:
-            _state["garbage"] = True
-            gc.freeze()
+        freeze_imports()

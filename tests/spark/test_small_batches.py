@@ -31,7 +31,9 @@ small = read(0, 50)
 assert not compiled._engines and "pandas" not in sys.modules
 read(1, 10000)
 assert compiled._engines
+import gc, pandas
 assert small and read(0, 50) == small
+assert not any(each is vars(pandas) for each in gc.get_objects())
 """
 
 
