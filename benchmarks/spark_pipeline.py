@@ -2,7 +2,7 @@
 
 writes: cached orders are encoded and written to a topic, by `to_schema_registry` and by the connector with `to_avro`,
 `to_protobuf` or `to_json`. A time includes the calls that build the query. Ratios are the connector's time divided by
-ours.
+ours. "Unlimited" is without the limit on an Arrow batch's bytes, which Spark checks after every row.
 
 batches: each micro-batch has 100 new JSON orders on four partitions. The CPU time is that of the JVM and its Python
 processes, which are sampled because Spark does not collect those that it ends. The numbers in parentheses are our time
@@ -51,6 +51,7 @@ from tests.support.dev_command import Command
 
 RECORDS = 100
 SAMPLE_S = 0.01
+BATCH_BYTES = "spark.sql.execution.arrow.maxBytesPerBatch"
 IS_EMPTY, DECODE = "`foreachBatch` with `isEmpty` and `count`", "Decode JSON and write to a topic"
 CONNECTOR, DEFAULT, DAEMON, PACKED = "Connector", "Default", "With the daemon", "Packed"
 ORDER = """named_struct(
@@ -142,8 +143,10 @@ class Bench:
         def theirs() -> Any:
             if name == "protobuf":
                 payload = f.concat(f.lit(b"\0"), to_protobuf("value", "Order", None, None, files))
-            else:
-                payload = to_avro("value", schema.text) if name == "avro" else f.to_json("value").cast("binary")
+            elif name == "avro":
+                payload = to_avro("value", schema.text)
+            else:  # the schema requires its nullable properties too
+                payload = f.to_json("value", {"ignoreNullFields": "false"}).cast("binary")
             return rows.select(f.concat(f.lit(frame_head(schema.id)), payload).alias("value"))
 
         def ours() -> Any:
@@ -154,18 +157,25 @@ class Bench:
             encoded().write.format(format_).options(**sink).mode("append").save()
             return (CLOCK.monotonic_ns() - start) / 1e9, self.sampler.total()[0] - cpu
 
+        def unlimited() -> float:
+            self._spark.conf.set(BATCH_BYTES, str(2**31 - 1))
+            wall, _ = timed(ours, "odradek")
+            self._spark.conf.unset(BATCH_BYTES)
+            return wall
+
         def first(encoded: Any) -> Any:
             return schemas.from_schema_registry(encoded.limit(1000), self._registry, schema_id=schema.id).collect()
 
         assert first(theirs()) == first(ours()), "the sides write different values"
-        runs = [(*timed(theirs, "kafka"), *timed(ours, "odradek")) for _ in range(2 * rounds - 1)][-rounds:]
-        their_wall, their_cpu, wall, cpu = map(statistics.median, zip(*runs, strict=True))
+        runs = [(*timed(theirs, "kafka"), *timed(ours, "odradek"), unlimited()) for _ in range(2 * rounds - 1)]
+        their_wall, their_cpu, wall, cpu, free_wall = map(statistics.median, zip(*runs[-rounds:], strict=True))
         return {
             "Format": NAMES[name],
             "Connector": f"{their_wall:.2f} s",
             "`to_schema_registry`": f"{wall:.2f} s",
             "Ratio": f"{their_wall / wall:.2f}",
             "Ratio of CPU time": f"{their_cpu / cpu:.2f}",
+            "Ratio, unlimited": f"{their_wall / free_wall:.2f}",
         }
 
     def batch_cpu(self, access: Access, job: str, side: str, count: int) -> float:
