@@ -31,7 +31,9 @@ from pyspark.sql.types import (
 from odradek.client.transaction import TransactionError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
+from odradek.spark_jobs import _timestamps
 from odradek.spark_jobs import effectively_once as once
+from odradek.spark_jobs._garbage import freeze_imports
 from odradek.spark_jobs._kept_clients import clients
 from odradek.spark_jobs.compat import DataSourceStreamArrowWriter
 from odradek.spark_jobs.effectively_once import Marker, Place, Prepared
@@ -47,6 +49,7 @@ from odradek.timer.clock import Clock, SystemClock
 Int64s = npt.NDArray[np.int64]
 
 _TEXT_OR_BYTES = (StringType, BinaryType)
+_NO_TIMESTAMP = -1
 # Rows are gathered up to this size before they are spread over partitions, so that batches are worth sending.
 GATHER_BYTES = 8 * 1024 * 1024
 GATHER_BATCHES = 64
@@ -207,6 +210,7 @@ def _end(
         prepared = [each.prepared for each in messages if isinstance(each, Written) and each.prepared is not None]
         with _client(options) as client:
             end(client, clock, options, prepared)
+    freeze_imports()
 
 
 def _gathered(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -256,18 +260,25 @@ class _Spread:
                     self._producer.send((topic, partition), encoded)
 
     def _columns(self, by_name: Mapping[str, Any], count: int, now_ms: int) -> Columns:
-        key = by_name.get("key")
+        key, headers = by_name.get("key"), Headers.of(by_name.get("headers"), count)
         if self._options.include_timestamp:
             stamps = by_name["timestamp"].cast(pa.timestamp("us", tz="UTC")).cast(pa.int64())
             timestamps = stamps.fill_null(now_ms * 1000).to_numpy(zero_copy_only=False) // 1000
-            if len(timestamps) and timestamps.min() < 0:
+            if stamps.null_count and "headers" in by_name:
+                try:
+                    rows, numbers = _timestamps.in_headers(stamps, by_name["headers"])
+                except ValueError as error:
+                    raise RowError(f"the header {_timestamps.HEADER} must be a number: {error}") from None
+                timestamps[rows] = numbers
+                headers.edges[rows, 1] -= 1
+            if len(timestamps) and timestamps.min() < _NO_TIMESTAMP:
                 raise RowError("a row has a timestamp before 1970, which Kafka records do not support")
         else:
             timestamps = np.full(count, now_ms, np.int64)
         return Columns(
             keys=Slices.nulls(count) if key is None else Slices.of(key),
             values=Slices.of(by_name["value"]),
-            headers=Headers.of(by_name.get("headers"), count),
+            headers=headers,
             timestamps=timestamps.astype(np.int64, copy=False),
         )
 

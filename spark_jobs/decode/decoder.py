@@ -21,6 +21,7 @@ from odradek.log.records.compression import GrowingRoom, decompress_into
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
 from odradek.log.records.visibility import is_hidden
+from odradek.spark_jobs._timestamps import with_header
 from odradek.spark_jobs.compiled import new_buffer
 from odradek.spark_jobs.decode import columns as col
 from odradek.spark_jobs.decode import walk
@@ -234,7 +235,7 @@ class Decoder:
                 arrays.append(_timestamp_types(rows, records))
             else:
                 arrays.append(col.headers_column(data, records, headers))
-        return pa.RecordBatch.from_arrays(arrays, schema=self._schema)
+        return with_header(pa.RecordBatch.from_arrays(arrays, schema=self._schema), records[:, walk.TIMESTAMP])
 
     def _legacy(self, view: memoryview, row: Any) -> Iterator[pa.RecordBatch]:
         """Magic 0 and 1: rare, so record by record."""
@@ -246,18 +247,19 @@ class Decoder:
             raise self._corrupt(entry.last_offset, str(error)) from error
         if found:
             self.next_offset = found[-1].offset + 1
+            milliseconds = np.array([r.timestamp for r in found], np.int64)
             by_name: dict[str, Any] = {
                 "key": [None if r.key is None else bytes(r.key) for r in found],
                 "value": [None if r.value is None else bytes(r.value) for r in found],
                 "topic": [self.topic] * len(found),
                 "partition": [self.partition] * len(found),
                 "offset": [r.offset for r in found],
-                "timestamp": col.timestamps(np.array([r.timestamp for r in found], np.int64)),
+                "timestamp": col.timestamps(milliseconds),
                 "timestampType": [entry.timestamp_type] * len(found),
                 "headers": [None] * len(found),
             }
             arrays = [pa.array(by_name[name], self._schema.field(name).type) for name in self._columns]
-            yield pa.RecordBatch.from_arrays(arrays, schema=self._schema)
+            yield with_header(pa.RecordBatch.from_arrays(arrays, schema=self._schema), milliseconds)
 
     def _corrupt(self, offset: int, why: str) -> CorruptBatchError:
         return CorruptBatchError(f"{self.topic}-{self.partition}, batch at offset {offset}: {why}")

@@ -107,6 +107,7 @@ def encode_records(
             count == 0
             or at - table[batches - 1, START] + BATCH_HEADER + body + _zigzag_size(body) > limit
             or count == 2147483647
+            or timestamp >> 62 != base >> 62  # the zigzag form of their difference might overflow
         ):
             at += BATCH_HEADER
             table[batches, START] = at

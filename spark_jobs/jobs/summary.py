@@ -147,7 +147,8 @@ class Summary:
         powers = np.bincount(np.frexp(np.maximum(size, 1).astype(np.float64))[1] - 1)
         for power in np.flatnonzero(powers).tolist():
             self.sizes[power] = self.sizes.get(power, 0) + int(powers[power])
-        self._add_times(batch.column("timestamp").cast(pa.int64()).to_numpy() // 1000)
+        if len(times := batch.column("timestamp").drop_null()):
+            self._add_times(times.cast(pa.int64()).to_numpy() // 1000)
         counted = pc.value_counts(key.drop_null())
         if len(counted):
             self._keys.append(pa.table({"key": counted.field("values"), "n": counted.field("counts")}))

@@ -115,10 +115,9 @@ def report(numbers: dict[str, Any]) -> str:
 
 
 def _instant(numbers: dict[str, Any], bucket: int) -> str:
-    import datetime
+    import numpy as np  # Python's years end with 9999, and a timestamp in microseconds lies beyond
 
-    seconds = (numbers["first_ms"] + bucket * numbers["bucket_ms"]) / 1000
-    return datetime.datetime.fromtimestamp(seconds, datetime.UTC).strftime("%Y-%m-%d %H:%M:%S.%f")[:-3]
+    return str(np.datetime64(numbers["first_ms"] + bucket * numbers["bucket_ms"], "ms")).replace("T", " ")
 
 
 @click.command("topic-report")

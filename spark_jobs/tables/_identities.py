@@ -235,13 +235,13 @@ def other_identity(stored: str, given: str) -> click.ClickException:
 
 def _as_records(rows: Any) -> Any:
     parts = (f.col(name).alias(name.removeprefix(c.PREFIX)) for name in (*_OWN, c.HEADERS))
-    return rows.select(*_OWN, *parts, f.lit(None).cast("binary").alias("value"))
+    return rows.select(*_OWN, c.HEADERS, *parts, f.lit(None).cast("binary").alias("value"))
 
 
 def _store_identities(table: Table, found: Any, *, is_by_bytes: bool = False) -> None:
     """Keep the latest row of each identity that was found, and store that unless it is the key, in one commit."""
     update = f" WHEN MATCHED AND t.{ID} IS NULL THEN UPDATE SET {ID} = s.{ID}, {KEY_JSON} = s.{KEY_JSON}"
-    names = [*_OWN, ID, KEY_JSON]
+    names = [*_OWN, c.HEADERS, ID, KEY_JSON]
     rows = found.select(names).union(table.read().where(f.isnotnull(ID)).select(names))
     winners = latest(rows, Matching(ID)).select(*_OWN, f.lit(True).alias(_IS_LATEST))
     ranked = rows.alias("r").join(winners.alias("w"), f.expr(_same("r", "w")), "left")

@@ -24,6 +24,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs import effectively_once as once
 from odradek.spark_jobs._driver.batches import await_open_transactions
 from odradek.spark_jobs._driver.session import say
+from odradek.spark_jobs._timestamps import milliseconds_sql
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.connection import connection_options
 from odradek.spark_jobs.options import ReadOptions
@@ -91,7 +92,7 @@ class DeadLetterTopic:
         )
         place = once.Place(self._name, 0 if marker is None else marker.batch + 1, 0)
         # The letter's own timestamp is the present, or retention might delete it at once.
-        sources = {"timestamp": f.unix_millis("timestamp"), "error": ERROR, **{name: name for name in _ORIGIN}}
+        sources = {"timestamp": f.expr(milliseconds_sql()), "error": ERROR, **{name: name for name in _ORIGIN}}
         added = [f.struct(f.lit(name).alias("key"), _text(column).alias("value")) for name, column in sources.items()]
         headers = f.concat(f.coalesce("headers", f.array()), f.array(*added))
         letters = (

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 from pyspark.sql import Window
 from pyspark.sql import functions as f
 
+from odradek.spark_jobs._timestamps import milliseconds_sql
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables.sql import execute
 
@@ -16,7 +17,7 @@ class Matching(NamedTuple):
 
     identity: str = c.KEY
     """The column that identifies a row within its topic."""
-    order: tuple[str, ...] = (f"{{row}}{c.TIMESTAMP}",)
+    order: tuple[str, ...] = (milliseconds_sql(f"{{row}}{c.PREFIX}"),)
     """What orders records of different partitions. None of them is null."""
     is_delete: str = f"{{row}}{c.TOMBSTONE}"
     is_truncated: str | None = None

@@ -519,8 +519,8 @@ class IcebergTable(Table):
             return
         if last is None and count:
             # Maintenance has expired the snapshots with markers, so the rows themselves show what was written.
-            identity = [c.TOPIC, c.PARTITION, c.OFFSET, c.TIMESTAMP]
-            rows = rows.join(self.read().select(identity), identity, "left_anti").select(*map(quoted, rows.columns))
+            is_same = " AND ".join(f"s.{name} <=> t.{name}" for name in (c.TOPIC, c.PARTITION, c.OFFSET, c.TIMESTAMP))
+            rows = rows.alias("s").join(self.read().alias("t"), f.expr(is_same), "left_anti")
         rows.writeTo(self.name).option(f"snapshot-property.{key}", str(batch)).append()
 
     def compact(self) -> int:

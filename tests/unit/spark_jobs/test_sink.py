@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+import numpy as np
 import pyarrow as pa
 import pytest
 
@@ -11,11 +12,14 @@ pytest.importorskip("pyspark.sql.datasource")
 
 from pyspark.sql.types import StructType
 
-from odradek.spark_jobs.encode.encoder import Batch, RowError
+from odradek.spark_jobs._timestamps import with_header
+from odradek.spark_jobs.decode.columns import HEADERS_TYPE, timestamps
+from odradek.spark_jobs.encode.encoder import Batch, RowError, encode_batches
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import Partition
 from odradek.spark_jobs.sink import OdradekWriter, _Spread
 from odradek.spark_jobs.write_options import WriteOptions
+from tests.unit.spark_jobs.test_encoder import records_of
 
 BASE = {"kafka.bootstrap.servers": "h:1"}
 
@@ -107,3 +111,19 @@ def test_rows_that_can_not_be_sent() -> None:
         spread({"value": VALUES, "topic": pa.array(["a", None, "a", "a"])})
     with pytest.raises(RowError, match="a row specifies partition 3"):
         spread({"value": VALUES, "partition": pa.array([0, 1, 2, 3], pa.int32())}, topic="t")
+
+
+@pytest.mark.parametrize("pairs", [None, [{"key": "h", "value": b"1"}]])
+def test_any_timestamp_is_written_as_it_was_read(pairs):
+    times = np.array([5, 17 * 10**17, -1, 0, 2**63 - 1, 6])
+    headers = pa.array([None, pairs, pairs, None, None, pairs], HEADERS_TYPE)
+    read = pa.record_batch({"value": [b"v"] * 6, "timestamp": timestamps(times), "headers": headers})
+    read = with_header(read, times)
+    assert read["headers"].is_valid().true_count == (4 if pairs else 2)
+    spreading = _Spread(WriteOptions.parse({**BASE, "topic": "t", "includeTimestamp": "true"}), Recorder())
+    columns = spreading._columns({name: read[name][1:] for name in read.schema.names}, 5, 99)
+    written = []
+    for batch in encode_batches(columns, np.arange(5), 10_000, 0):
+        batch.stamp(7, 1, 0)
+        written += [(time, len(found)) for _, _, found, time in records_of(batch.data)]
+    assert written == [(time, len(each or ())) for time, each in zip(times, headers.to_pylist(), strict=True)][1:]
