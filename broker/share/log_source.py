@@ -37,7 +37,7 @@ from odradek.timer.clock import Clock
 
 _CHUNK_BYTES = 8192
 """Read at a time: many headers of small batches, and little of the records of a large one."""
-_READ_BYTES = 1 << 20
+_MIN_READ_BYTES, _MAX_READ_BYTES = 32 << 10, 1 << 20
 """Of a first attempt. A fetch may allow far more bytes than its records have, and all that is read is checked."""
 _REST_NS = 20_000_000
 """How long a read serves further fetches."""
@@ -125,6 +125,8 @@ class LogSource:
         self._ahead, self._is_reading_ahead = _NOTHING_AHEAD, False
         """The offset and size of the read that has just been prepared. Lock-free: one reader at a time sets both."""
         self._rest: _Rest | None = None
+        self._used_bytes = _MAX_READ_BYTES
+        """What fetches have taken of the last read. The next one is twice as large."""
         self._search: tuple[OffsetReset, list[int | Exception]] | None = None
         """A search of the remote store; the list gets its result."""
 
@@ -141,12 +143,13 @@ class LogSource:
     def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
         key, now_ns = (first, committed, self._partition.leader_epoch), self._clock.monotonic_ns()
         rest, self._rest = self._rest, None
-        size = min(max_bytes, _READ_BYTES)
+        enough = min(max(2 * self._used_bytes, _MIN_READ_BYTES), _MAX_READ_BYTES)
+        size = min(max_bytes, enough)
         if rest is not None and rest.key == key:
             if now_ns < rest.until_ns and (span := _span_in(rest, first, last, max_bytes, is_first)):
                 self._keep_rest(rest, span)
                 return span
-            size = _READ_BYTES
+            size = enough
         (ahead, ahead_size), self._ahead = self._ahead, _NOTHING_AHEAD
         while True:
             wanted = FetchPartitionData(self._partition.topic_id, first, -1, size, NO_EPOCH)
@@ -167,11 +170,13 @@ class LogSource:
             span = self._span_of(found, first, last, max_bytes, is_first)
             if size >= max_bytes or not may_be_cut or (span is not None and span.last_offset >= last):
                 if rest is not None and span is not None:
+                    self._used_bytes = 0
                     self._keep_rest(rest, span)
                 return span
             size = min(max_bytes, 8 * size)
 
     def _keep_rest(self, read: _Rest, span: Span) -> None:
+        self._used_bytes += read.size if span.records is None else span.records.size
         if span.records is not None and not span.skipped:  # so it ends with its records
             (_, committed, epoch), until_ns, file, position, size, aborted = read
             key, used = (span.last_offset + 1, committed, epoch), span.records.size
@@ -197,7 +202,7 @@ class LogSource:
 
     def _read_ahead(self, wanted: FetchPartitionData, committed: bool) -> None:
         """On a reader thread, without the share partition's lock. The read that follows meets any error again."""
-        partition, size = self._partition, wanted.max_bytes + _READ_BYTES
+        partition, size = self._partition, wanted.max_bytes + min(4 * wanted.max_bytes, _MAX_READ_BYTES)
         with suppress(Exception):
             partition_reads.read_records(
                 partition, _PARAMS[committed], wanted, size, True, 0, False, None, True

@@ -48,12 +48,14 @@ class CheckedRanges:
         others = [each for each in self._verified if each.offsets.start not in new.offsets or each.reach > new.reach]
         self._verified = (*others[-1:], new)
 
+    def valid(self, now_ns: int) -> list[Checked]:
+        return [each for each in self._written + self._verified if now_ns < each.expires_ns]
+
     def around(self, offset: int, now_ns: int) -> Checked | None:
         """Of the valid ranges that have the offset or end just before it, the one that reaches furthest."""
         found = None
-        for each in self._written + self._verified:
-            is_valid = each.offsets.start <= offset <= each.offsets.stop and now_ns < each.expires_ns
-            if is_valid and (found is None or each.reach > found.reach):
+        for each in self.valid(now_ns):
+            if each.offsets.start <= offset <= each.offsets.stop and (found is None or each.reach > found.reach):
                 found = each
         return found
 

@@ -26,6 +26,7 @@ _RECHECK_NS: Final = 5 * _SECOND_NS
 _REMEMBERED_READS: Final = 32
 _SEARCHED_BYTES: Final = 16 << 10
 _LARGE_BYTES: Final = 8 << 20
+_READAHEAD_BYTES: Final = 8 << 20
 
 
 class WouldWait(Exception):
@@ -71,6 +72,26 @@ class RecentReads:
         return True
 
 
+def note_evictions(segment: LogSegment, offset: int, size: int = 0, now_ns: int = 0) -> None:
+    """Call before a read from `offset` that may load pages: the system's readahead would hide that others were gone.
+
+    Without the time, ranges that have expired count too.
+    """
+    if ranges := segment.checked.valid(now_ns):
+        start = segment.offset_index.lookup(offset).position
+        for each in ranges:
+            _probe(segment, each, start, start + size + _READAHEAD_BYTES)
+
+
+def _probe(segment: LogSegment, known: Checked, start: int, stop: int) -> bool:
+    """Whether its pages between these positions are cached. If not, any page may have come from the disk again."""
+    start, stop = max(start, known.positions.start), min(stop, known.reach, segment.size)
+    file = segment.records.open()
+    if not (is_there := is_cached(file.fd, start, stop - start)):
+        segment.checked = CheckedRanges()
+    return is_there
+
+
 class CheckedRead:
     """One read of a segment, whose batches lie before the position and the offset of `end`."""
 
@@ -89,9 +110,12 @@ class CheckedRead:
         self, max_size: int, max_position: int, min_one_message: bool, *, is_repeated: bool, may_wait: bool
     ) -> SegmentRead | None:
         """`LogSegment.read`, but not beyond `stop`. Raises `CorruptRecordError`, and `WouldWait` unless it may."""
+        segment = self._segment
+        if may_wait:
+            note_evictions(segment, self._offset, max_size, self._now_ns)
+            self._ranges = segment.checked
         if is_repeated or self._stop < self._end[1]:
             self._ranges = CheckedRanges()  # it neither uses nor displaces the ranges of other readers
-        segment = self._segment
         known = self._known = self._ranges.around(self._offset, self._now_ns)
         probed = 0
         if known is not None and self._offset in known.offsets:  # before the search, which loads evicted pages
@@ -103,26 +127,22 @@ class CheckedRead:
         found = segment.read(self._offset, max_size, max_position, min_one_message=min_one_message)
         if found is None or not found.records.size:
             return found
-        positions = range(found.position, found.position + found.records.size)
+        # A batch that does not fit is left out or of no use, so only its header counts.
+        positions = range(found.position, found.position + (1 if found.first_entry_incomplete else found.records.size))
         if 0 < probed < positions.stop:
             self._probe(probed, positions.stop)
         while missing := self._unchecked(positions):
             if not may_wait:
                 raise WouldWait
             if not self._ranges.wait_for_check(missing.start, segment.path):
-                found.records.size = self._verify(missing) - positions.start
+                found.records.size -= missing.stop - self._verify(missing)
                 break
             self._known = self._ranges.around(self._offset, self._now_ns)
         return found
 
     def _probe(self, start: int, stop: int) -> None:
-        """After one eviction, any page of the segment may have been loaded from the disk again."""
-        if (known := self._known) is not None:
-            start, stop = max(start, known.positions.start), min(stop, known.reach, self._end[0])
-            file = self._segment.records.open()
-            if not is_cached(file.fd, start, stop - start):
-                self._ranges = self._segment.checked = CheckedRanges()
-                self._known = None
+        if self._known is not None and not _probe(self._segment, self._known, start, stop):
+            self._ranges, self._known = self._segment.checked, None
 
     def _unchecked(self, positions: range) -> range:
         known = self._known

@@ -10,6 +10,7 @@ from odradek.log.errors import CorruptIndexError, CorruptRecordError
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._damage import damage_of
+from odradek.log.partition._read_checks import note_evictions
 from odradek.log.partition.offset_metadata import TimestampAndOffset
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
@@ -81,6 +82,7 @@ def _max_timestamp(log: PartitionLog) -> TimestampAndOffset | None:
     largest = latest.max_timestamp
     if largest.timestamp < 0:
         return None
+    note_evictions(latest, largest.offset)
     start = latest.translate_offset(largest.offset)
     if start is None:
         return None
@@ -94,7 +96,8 @@ def _max_timestamp(log: PartitionLog) -> TimestampAndOffset | None:
 def find_by_timestamp(segment: LogSegment, timestamp: int, starting_offset: int) -> TimestampAndOffset | None:
     """The first record of `segment` with a timestamp >= `timestamp` and an offset >= `starting_offset`."""
     found = segment.time_index.lookup(timestamp)
-    position, size = segment.offset_index.lookup(max(found.offset, starting_offset)).position, segment.size
+    note_evictions(segment, offset := max(found.offset, starting_offset))
+    position, size = segment.offset_index.lookup(offset).position, segment.size
     for _, data in segment.records.batches(position, size, read_bytes=65536):
         position += len(data)
         batch = parse_batch(data)

@@ -12,6 +12,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files._page_cache import is_cached
 from odradek.log.partition import _read_checks
 from odradek.log.partition._read_checks import WouldWait
+from odradek.log.partition.offset_lookup import MAX_TIMESTAMP, fetch_offset_by_timestamp
 from odradek.log.partition.truncation import truncate_to
 from odradek.log.records.old_formats import iter_entries
 from tests.support.platforms import linux_only
@@ -119,6 +120,36 @@ def test_a_check_ends(backlog, cause, offset):
     backlog.is_evicted = False  # as when that reader's readahead has loaded the pages
     with backlog.damaged(offset), pytest.raises(CorruptRecordError):
         backlog.read(offset)
+
+
+@pytest.mark.parametrize(
+    "load",
+    [
+        lambda log: log.read(0, 1_000),
+        lambda log: fetch_offset_by_timestamp(log, 0),
+        lambda log: fetch_offset_by_timestamp(log, MAX_TIMESTAMP),
+    ],
+    ids=["older records", "time", "largest time"],
+)
+def test_the_readahead_of_another_read_does_not_hide_an_eviction(backlog, load):
+    append(backlog.log, VALUE)
+    backlog.is_evicted = True
+    load(backlog.log)
+    backlog.is_evicted = False
+    with backlog.damaged(COUNT), pytest.raises(CorruptRecordError):
+        backlog.read(COUNT)
+
+
+def test_only_the_header_is_checked_of_a_batch_that_the_response_has_no_room_for(backlog, monkeypatch):
+    append(backlog.log, bytes(500_000))
+    backlog.clock.advance(20_000)
+    sizes, pread = [], os.pread
+    monkeypatch.setattr(os, "pread", lambda fd, size, position: sizes.append(size) or pread(fd, size, position))
+    found = backlog.log.read(COUNT, 400_000)
+    assert (found.first_entry_incomplete, found.records.size) == (True, 400_000)
+    assert sum(sizes) < 20_000
+    with flipped(backlog.path, 10, 0x40), pytest.raises(CorruptRecordError):
+        backlog.log.read(0, 1_000)
 
 
 def test_a_cut_ends_every_check(backlog):

@@ -8,16 +8,19 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.broker.replication._leader.cold_reads import ColdRead
 from odradek.broker.replication.results import LogReadResult
 from odradek.broker.share.log_source import LogSource, span_of
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition._read_checks import WouldWait
 from odradek.log.records.batch import CONTROL_MASK, HEADER, HEADER_SIZE, LOG_OVERHEAD, TRANSACTIONAL_MASK
 from odradek.network.protocol.errors import ErrorCode
 from tests.unit.log.harness import Harness, append
 from tests.unit.log.test_damaged_segments import flipped
+from tests.unit.log.test_read_checks import Backlog
 
 
 def batch(first, last, attributes=0, producer_id=-1, size=100):
@@ -148,3 +151,34 @@ def test_a_fetch_that_continues_the_last_read_gets_what_its_own_read_would(tmp_p
             is_read()
         change()
         assert is_read()
+
+
+def test_groups_that_displace_each_others_checks_cause_few_more_than_they_are_sent(tmp_path, monkeypatch):
+    backlog, queued = Backlog(tmp_path, monkeypatch), []
+    places = [append(backlog.log, bytes(10_000)).first_offset for _ in range(900)][::300]
+    backlog.clock.advance(20_000)
+
+    def read_records(_partition, _params, wanted, size, is_first, *rest):
+        try:
+            info = backlog.log.read(wanted.fetch_offset, size, min_one_message=is_first, may_wait=not rest[-1])
+        except WouldWait:
+            if not queued:
+                raise ColdRead(SimpleNamespace(read=queued.append)) from None
+            info = backlog.log.read(wanted.fetch_offset, size, min_one_message=is_first)
+        found = LogReadResult(ErrorCode.NONE)
+        found.records, found.size = info.records, len(info.records)
+        return found
+
+    def take(source, offset):
+        backlog.clock.advance(20)
+        while (span := source.read(offset, offset, 50 << 20, False, True)) is None:
+            queued[0]()
+            queued.clear()
+        return span.records.size
+
+    monkeypatch.setattr("odradek.broker.replication._leader.partition_reads.read_records", read_records)
+    environment = SimpleNamespace(delayed=SimpleNamespace(check_all=lambda _: None))
+    partition = SimpleNamespace(topic_id=None, topic_partition=None, leader_epoch=0, environment=environment)
+    sources = {place: LogSource(partition, backlog.clock) for place in places}
+    sent = sum(take(source, place + step) for step in range(20) for place, source in sources.items())
+    assert sum(backlog.checks) < 30 * sent
