@@ -196,7 +196,10 @@ def test_no_drawn_reads_get_a_batch_that_was_damaged_before_its_check(backlog, s
 
 
 @linux_only("posix_fadvise")
-def test_the_system_tells_of_one_evicted_page_and_is_not_made_to_load_it(tmp_path):
+@pytest.mark.parametrize("has_cachestat", [True, False])
+def test_the_system_tells_of_one_evicted_page_and_is_not_made_to_load_it(tmp_path, monkeypatch, has_cachestat):
+    if not has_cachestat:
+        monkeypatch.setattr("odradek.log.files._page_cache._CACHESTAT", -1)
     path = tmp_path / "file"
     with path.open("w+b", buffering=0) as file:
         for _ in range(64):  # one by one, so that they are not one large page
