@@ -101,7 +101,7 @@ def read_records(
         finally:
             partition.lock.release()
     except OffsetMovedError:
-        return _read_remote(partition, log, params, data, max_bytes, min_one_message, result)
+        return _read_remote(partition, log, params, data, max_bytes, min_one_message, result, defers)
     if is_progress and follower is not None:
         update_follower(
             partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
@@ -137,6 +137,7 @@ def _read_remote(
     max_bytes: int,
     min_one_message: bool,
     result: LogReadResult,
+    defers: bool,
 ) -> LogReadResult:
     """Complete a `result` that has the log's offsets. A replica does not copy remote records."""
     if params.replica_id >= 0 or params.replica_id == FUTURE_REPLICA_ID:
@@ -149,7 +150,8 @@ def _read_remote(
     wanted = RemoteRead(data.fetch_offset, limit, max_bytes, committed, min_one_message, params.hard_max_bytes)
     found = remote_tier_of(partition.environment.remote_tier).read(log, wanted)
     if isinstance(found, int):
-        return read_records(partition, params, data._replace(fetch_offset=found), max_bytes, min_one_message, 0, False)
+        local = data._replace(fetch_offset=found)
+        return read_records(partition, params, local, max_bytes, min_one_message, 0, False, None, defers)
     if isinstance(found, AwaitedRead):
         if not found.error:
             found.high_watermark, found.last_stable_offset = result.high_watermark, result.last_stable_offset
