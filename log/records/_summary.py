@@ -44,7 +44,7 @@ def _select() -> tuple[Summarize, Scan, Split | None, Follow | None, str | None]
     else:
         try:
             module = import_module(_MODULE)
-            _ = module.CheckedBatch
+            _ = module.CheckedBatch  # what its `scan` returns
             return module.summarize, module.scan, module.split, module.follow, None
         except (ImportError, AttributeError) as error:  # a checkout may have the module of an earlier commit
             state = "was not built" if isinstance(error, ModuleNotFoundError) else f"cannot be loaded ({error})"

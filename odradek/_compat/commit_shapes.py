@@ -34,7 +34,7 @@ class CommitShape:
         version = request.header.api_version
         parsed = from_message(message, version)
         self._constants = version, _without_offsets(parsed)
-        self.committer = parsed[0]
+        self.committer = parsed.committer
         has_ids = version >= FIRST_VERSION_WITH_TOPIC_IDS
         self.topic_ids = tuple((topic.name, topic.topic_id) for topic in message.topics) if has_ids else ()
         self.partitions = [
@@ -72,7 +72,7 @@ class CommitShape:
             return None
         if (request.header.api_version, _without_offsets(parsed)) != self._constants:
             return None
-        return tuple(offset for topic in parsed[2] for offset in topic[2])
+        return tuple(offset for topic in parsed.topics for offset in topic[2])
 
 
 def _without_offsets(parsed: ParsedCommit) -> object:

@@ -77,11 +77,11 @@ class OffsetService:
         groups: dict[str, GroupBase] = {}
         admitted, refused, staged = [], [], []
         for commit in commits:
-            group_id = commit[0].group_id
-            if group_id not in groups:
+            committer, offsets, _ = commit
+            if (group_id := committer.group_id) not in groups:
                 group = self._owned.served(partition, group_id)
                 if group is None or not isinstance(group, GroupBase):
-                    group, error = self._group_for_commit(commit[0], commit[1])
+                    group, error = self._group_for_commit(committer, offsets)
                     if group is None:
                         refused.append((commit, error))
                         continue
