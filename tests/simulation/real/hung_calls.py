@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from odradek.log import _disk, _watch
+from odradek.log.files._checked import CheckedRanges
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -70,6 +71,8 @@ def hanging_site(directory):
             for module in (_disk, _watch):
                 cluster.patch(module, "CALLS", calls)
             site.begin(8, min_insync_replicas=2)
+            for segment in (each for number in (1, 2, 3) for each in site.log(number).segments):
+                segment.checked = CheckedRanges()  # as for old records, which a reader thread has to check
             yield site, calls
     finally:
         logging.disable(disabled)

@@ -22,7 +22,7 @@ def test_each_watched_call_hangs_in_turn(tmp_path, fails):
 )
 def test_a_stalled_replica_leaves_only_if_that_helps(tmp_path, stalled, leader, isr):
     with hanging_site(tmp_path) as (site, calls):
-        site.cluster.runtime.run_for(2_500)  # until the records are old
+        site.cluster.runtime.run_for(2_500)  # until the records are no longer fresh
         directories = tuple(site.log(number).parent_dir for number in stalled)
         calls.hangs = lambda path, place: path.startswith(directories) and "FileRecords.find" in place
         for number in stalled:
