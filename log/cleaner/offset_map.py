@@ -8,6 +8,7 @@ import tempfile
 import weakref
 from array import array
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from operator import ge
 from typing import IO
@@ -30,8 +31,8 @@ class OffsetMap:
     """A hash table in `memory` bytes that compares whole keys. Raises MemoryError, and OSError.
 
     Keys that do not fit into the memory go to a file without a name in `directory`, which ends with the map. The map is
-    also full once that file would pass `_MAX_FILE_BYTES` or its share of the free space. For `most_keys` that are few,
-    the table is smaller, and takes fewer page faults.
+    also full once that file would pass `_MAX_FILE_BYTES` or its share of the free space. If `most_keys` is known, the
+    table is no larger than they need and has huge pages, since a search mostly waits for the translation of addresses.
     """
 
     def __init__(self, memory: int, directory: str | None = None, most_keys: int = MAX_INT64) -> None:
@@ -42,13 +43,17 @@ class OffsetMap:
         # Pages that no key is in take no memory: a bytearray would write zeros to all, and of a shared mapping those
         # would be there too that are only looked at.
         try:
-            self._table = memoryview(mmap.mmap(-1, self._table_slots * 16, flags=mmap.MAP_PRIVATE)).cast("Q")
+            table = mmap.mmap(-1, self._table_slots * 16, flags=mmap.MAP_PRIVATE)
         except OSError as error:
             # No fault of a disk, for which it would be taken.
             raise MemoryError(
                 f"cannot allocate {memory} bytes for the cleaner's offset map; reduce log.cleaner.dedupe.buffer.size, "
                 f"the total for all cleaner threads ({error})"
             ) from error
+        if most_keys < MAX_INT64:
+            with suppress(AttributeError, OSError):  # only Linux has them
+                table.madvise(mmap.MADV_HUGEPAGE)
+        self._table = memoryview(table).cast("Q")
         self._recent = bytearray()
         self._max_recent_bytes = max(memory - self._table.nbytes, _MIN_RECENT_BYTES)
         self._directory = directory or tempfile.gettempdir()

@@ -4,6 +4,7 @@
  */
 
 #define SCAN_BYTES (256 * 1024)
+#define SMALL_BATCH 1024 /* for larger ones, the library's faster loop makes up for its call */
 #define POSITION_BITS 40
 #define POSITIONS ((UINT64_C(1) << POSITION_BITS) - 1)
 #define PREFETCH_STEP 8
@@ -14,7 +15,13 @@ enum { HEADERS, KEYS, VALUES };
 enum { NO_VALUE = 1, NO_KEY = 2 };
 
 typedef struct {
-    PyObject *rows, *heads, *keys, *values, *offsets, *bases, *kinds;
+    char *bytes;
+    Py_ssize_t used, room;
+} Column;
+
+typedef struct {
+    Column rows, heads, offsets, bases, kinds;
+    PyObject *keys, *values;
 } Columns;
 
 typedef struct {
@@ -22,13 +29,26 @@ typedef struct {
     Cursor rest; /* from the offset delta on */
 } RecordHead;
 
-static bool extend(PyObject *column, const volatile void *bytes, Py_ssize_t size)
+static inline bool extend(Column *column, const volatile void *bytes, Py_ssize_t size)
 {
-    Py_ssize_t used = PyByteArray_Size(column);
-    if (PyByteArray_Resize(column, used + size) < 0)
-        return false;
-    memcpy(PyByteArray_AsString(column) + used, (const void *)bytes, size);
+    if (size >= column->room - column->used) {
+        const Py_ssize_t room = 2 * column->used + size + 256;
+        char *grown = PyMem_Realloc(column->bytes, room);
+        if (!grown)
+            return PyErr_NoMemory();
+        *column = (Column){grown, column->used, room};
+    }
+    memcpy(column->bytes + column->used, (const void *)bytes, size);
+    column->used += size;
     return true;
+}
+
+/* Frees the column, and returns its content as a bytearray; NULL if an exception is set. */
+static PyObject *finish(Column *column)
+{
+    PyObject *content = PyErr_Occurred() ? NULL : PyByteArray_FromStringAndSize(column->bytes, column->used);
+    PyMem_Free(column->bytes);
+    return content;
 }
 
 static inline Cursor cursor_of(const Py_buffer *data)
@@ -68,7 +88,7 @@ static bool append_field(PyObject *list, const volatile uint8_t *end, int64_t le
 }
 
 /* Returns false without an exception if the records are malformed. */
-static bool collect_records(Cursor batch, const Header *header, bool with_values, const Columns *columns)
+static bool collect_records(Cursor batch, const Header *header, bool with_values, Columns *columns)
 {
     for (int64_t index = 0; index < header->count; index++) {
         Cursor record;
@@ -81,8 +101,8 @@ static bool collect_records(Cursor batch, const Header *header, bool with_values
             return false;
         int64_t offset = header->base_offset + head.offset_delta;
         uint8_t kind = (key_length < 0 ? NO_KEY : 0) | (value_length < 0 ? NO_VALUE : 0);
-        if (!extend(columns->offsets, &offset, 8) || !extend(columns->bases, &header->base_offset, 8)
-            || !extend(columns->kinds, &kind, 1))
+        if (!extend(&columns->offsets, &offset, 8) || !extend(&columns->bases, &header->base_offset, 8)
+            || !extend(&columns->kinds, &kind, 1))
             return false;
     }
     return header->count >= 0 && batch.at == batch.end;
@@ -90,7 +110,7 @@ static bool collect_records(Cursor batch, const Header *header, bool with_values
 
 /* Adds to `work` what the batch expands to. */
 static bool collect_batch(const State *state, PyObject *data, Py_ssize_t at, const Py_buffer *batch,
-                          const Header *header, bool with_values, PyObject *budget, const Columns *columns,
+                          const Header *header, bool with_values, PyObject *budget, Columns *columns,
                           long long *work)
 {
     Cursor records = cursor_of(batch);
@@ -118,7 +138,7 @@ static bool collect_batch(const State *state, PyObject *data, Py_ssize_t at, con
 }
 
 /* Returns the position after the last batch, or -1 with an exception. */
-static Py_ssize_t collect(const State *state, PyObject *const *args, const Py_buffer *data, const Columns *columns)
+static Py_ssize_t collect(const State *state, PyObject *const *args, const Py_buffer *data, Columns *columns)
 {
     long long following, stop, depth, work = 0;
     if (!as_number(args[1], &following) || !as_number(args[2], &stop) || !as_number(args[3], &depth))
@@ -133,18 +153,22 @@ static Py_ssize_t collect(const State *state, PyObject *const *args, const Py_bu
             || first >= stop || delta < 0 || delta >= stop - first)
             break;
         Py_buffer batch = {.buf = start, .len = size};
-        if (!compare_checksum(state, &batch, &found))
+        if (size <= SMALL_BATCH && HAS_CRC_INSTRUCTION) {
+            if (crc_by_instruction(start + ATTRIBUTES_OFFSET, start + size) != header->crc)
+                break;
+        } else if (!compare_checksum(state, &batch, &found)) {
             return -1;
+        }
         if (found.traits & WRONG_CHECKSUM)
             break;
         const int64_t row[] = {
             at, first, first + delta, header->attributes, header->max_timestamp, header->producer_id,
             read_fixed(start + LOG_OVERHEAD, 4), PyList_Size(columns->keys),
         };
-        if (!extend(columns->rows, row, sizeof row))
+        if (!extend(&columns->rows, row, sizeof row))
             return -1;
         if (depth > HEADERS
-            && !(extend(columns->heads, start, ATTRIBUTES_OFFSET)
+            && !(extend(&columns->heads, start, ATTRIBUTES_OFFSET)
                  && collect_batch(state, args[0], at, &batch, header, depth > KEYS, args[4], columns, &work)))
             return -1;
         following = first + delta + 1;
@@ -165,16 +189,10 @@ static PyObject *scan_stored(PyObject *module, PyObject *const *args, Py_ssize_t
     Py_buffer data;
     if (!has_arguments("scan_stored", nargs, 5) || PyObject_GetBuffer(args[0], &data, PyBUF_SIMPLE) < 0)
         return NULL;
-    Columns c = {0};
-    PyObject **each[] = {&c.rows, &c.heads, &c.offsets, &c.bases, &c.kinds, &c.keys, &c.values}, *result = NULL;
-    bool is_made = true;
-    for (int index = 0; index < 7 && is_made; index++)
-        is_made = (*each[index] = index < 5 ? PyByteArray_FromStringAndSize(NULL, 0) : PyList_New(0));
-    Py_ssize_t end = is_made ? collect(PyModule_GetState(module), args, &data, &c) : -1;
-    if (end >= 0)
-        result = Py_BuildValue("nOOOOOOO", end, c.rows, c.heads, c.keys, c.values, c.offsets, c.bases, c.kinds);
-    for (int index = 0; index < 7; index++)
-        Py_XDECREF(*each[index]);
+    Columns c = {.keys = PyList_New(0), .values = PyList_New(0)};
+    Py_ssize_t end = c.keys && c.values ? collect(PyModule_GetState(module), args, &data, &c) : -1;
+    PyObject *result = Py_BuildValue("nNNNNNNN", end, finish(&c.rows), finish(&c.heads), c.keys, c.values,
+                                     finish(&c.offsets), finish(&c.bases), finish(&c.kinds));
     PyBuffer_Release(&data);
     return result;
 }
@@ -191,9 +209,9 @@ static inline uint8_t *write_varlong(uint8_t *at, int64_t number)
 /* The arguments are those of `copy_records`; `base` is NULL until a record decides it. None for a bad record. */
 static PyObject *copy_kept(Cursor batch, Cursor flags, int64_t old_base, bool has_deltas, const long long *base)
 {
-    PyObject *copy = PyByteArray_FromStringAndSize(NULL, 0);
+    Column copy = {0};
     long long first = 0, largest = -1, last_delta = -1;
-    bool is_valid = copy;
+    bool is_valid = true;
     while (is_valid && flags.at < flags.end) {
         Cursor record;
         RecordHead head;
@@ -211,16 +229,15 @@ static PyObject *copy_kept(Cursor batch, Cursor flags, int64_t old_base, bool ha
             break;
         uint8_t length[VARLONG_BYTES], fields[1 + VARLONG_BYTES] = {0};
         Py_ssize_t size = write_varlong(fields + 1, timestamp - *base) - fields;
-        is_valid = extend(copy, length, write_varlong(length, size + rest) - length) && extend(copy, fields, size)
-                   && extend(copy, head.rest.at, rest);
+        is_valid = extend(&copy, length, write_varlong(length, size + rest) - length) && extend(&copy, fields, size)
+                   && extend(&copy, head.rest.at, rest);
         largest = timestamp > largest ? timestamp : largest;
         last_delta = head.offset_delta;
     }
-    PyObject *result = PyErr_Occurred()   ? NULL
-                       : is_valid && base ? Py_BuildValue("OLL", copy, *base, largest)
-                                          : Py_NewRef(Py_None);
-    Py_XDECREF(copy);
-    return result;
+    if (is_valid && base)
+        return Py_BuildValue("NLL", finish(&copy), *base, largest);
+    PyMem_Free(copy.bytes);
+    return PyErr_Occurred() ? NULL : Py_NewRef(Py_None);
 }
 
 static PyObject *copy_records(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
@@ -323,19 +340,19 @@ static PyObject *find_keys(PyObject *module, PyObject *const *args, Py_ssize_t n
     (void)module;
     if (!has_arguments("find_keys", nargs, 5) || !open_map(args, &map))
         return NULL;
-    PyObject *offsets = PyByteArray_FromStringAndSize(NULL, 0);
-    for (Py_ssize_t index = 0; offsets && index < PyList_Size(map.keys); index++) {
+    Column offsets = {0};
+    bool is_going = true;
+    for (Py_ssize_t index = 0; is_going && index < PyList_Size(map.keys); index++) {
         PyObject *key = Py_NewRef(PyList_GetItem(map.keys, index)); /* `read` could change the list */
         const int64_t absent = -1;
         char *slot;
         prefetch(&map, index);
         const int is_found = key == Py_None ? 0 : find_key(&map, key, &slot);
-        if (is_found < 0 || !extend(offsets, is_found ? slot + 8 : (const char *)&absent, 8))
-            Py_CLEAR(offsets);
+        is_going = is_found >= 0 && extend(&offsets, is_found ? slot + 8 : (const char *)&absent, 8);
         Py_DECREF(key);
     }
     PyBuffer_Release(&map.table);
-    return offsets;
+    return finish(&offsets);
 }
 
 /* Returns false, perhaps with an exception, if the key was not entered. */
@@ -347,10 +364,13 @@ static bool enter_key(const Map *map, PyObject *key, const char *offset, Py_ssiz
         return false;
     if (!is_found) {
         const uint64_t tag = (uint64_t)(int64_t)PyObject_Hash(key) >> POSITION_BITS;
-        const uint64_t content = tag << POSITION_BITS | ((uint64_t)map->start + PyByteArray_Size(map->recent) + 1);
+        const uint64_t used = PyByteArray_Size(map->recent), content = tag << POSITION_BITS | (map->start + used + 1);
         const uint32_t length = PyBytes_Size(key);
-        if (!extend(map->recent, &length, LENGTH_BYTES) || !extend(map->recent, PyBytes_AsString(key), length))
+        if (PyByteArray_Resize(map->recent, used + LENGTH_BYTES + length) < 0)
             return false;
+        char *stored = PyByteArray_AsString(map->recent) + used;
+        memcpy(stored, &length, LENGTH_BYTES);
+        memcpy(stored + LENGTH_BYTES, PyBytes_AsString(key), length);
         memcpy(slot, &content, 8);
         ++*added;
     }

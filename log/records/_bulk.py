@@ -22,6 +22,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import cached_property
 from importlib import import_module
 from typing import Any, Final
 
@@ -84,8 +85,15 @@ class Scan:
             table[column::_COLUMNS] for column in range(_COLUMNS)
         )
         self.max_timestamps, self.producer_ids, self.leader_epochs, starts = rest
-        self.positions: list[int] = [*positions.tolist(), size]
-        self.starts: list[int] = [*starts.tolist(), len(keys)]
+        self._positions, self._starts = positions, starts
+
+    @cached_property
+    def positions(self) -> list[int]:
+        return [*self._positions.tolist(), len(self.data)]
+
+    @cached_property
+    def starts(self) -> list[int]:
+        return [*self._starts.tolist(), len(self.keys)]
 
     def __len__(self) -> int:
         return len(self.attributes)
