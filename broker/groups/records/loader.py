@@ -7,10 +7,11 @@ marker. Only what is left at the end is decoded, so a long log of commits of few
 from __future__ import annotations
 
 import logging
+from array import array
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import lru_cache
-from itertools import islice
+from itertools import count, islice
 from typing import cast
 
 from odradek.broker.coordinator._stored_records import scans_of
@@ -21,6 +22,7 @@ from odradek.broker.groups.offsets.group_offsets import CommittedOffset, GroupOf
 from odradek.broker.groups.records import keys, values
 from odradek.broker.groups.records.group_types import STORED_TYPES, LiveRecord
 from odradek.log.records._bulk import Scan
+from odradek.log.records._python_bulk import NO_KEY, NO_VALUE
 from odradek.log.records.batch import CONTROL_MASK, TRANSACTIONAL_MASK
 from odradek.log.records.record import ControlType, control_type_of
 from odradek.log.topic_partition import TopicPartition
@@ -33,6 +35,8 @@ logger = logging.getLogger("broker.groups.records.loader")
 # Keys by the version in front of them.
 _OFFSET_KEY = keys.OFFSET.to_bytes(2, "big")
 _OFFSET_KEYS = frozenset(version.to_bytes(2, "big") for version in keys.OFFSET_VERSIONS)
+_RUN_SCANS = 128
+"""About 32 MB of records."""
 _control_type = lru_cache(maxsize=8)(control_type_of)
 
 
@@ -50,24 +54,48 @@ _Values = dict[bytes, tuple[int, bytes | None]]
 _Written = dict[bytes, tuple[int, int, bytes | None]]
 
 
+class _Run:
+    """Consecutive records outside transactions, in columns. One that a later of them supersedes costs no tuple."""
+
+    def __init__(self) -> None:
+        self.last_index: dict[bytes, int] = {}
+        self.bases, self.offsets = array("q"), array("q")
+        self.values: list[bytes | None] = []
+        self.scans = 0
+
+    def add(self, keys: list[bytes], found: Scan) -> None:
+        self.last_index.update(zip(keys, count(len(self.values))))
+        self.bases.frombytes(found.bases.cast("B"))
+        self.offsets.frombytes(found.offsets.cast("B"))
+        self.values += found.values
+        self.scans += 1
+
+
+def _in_one_version(key: bytes) -> bytes:
+    return _OFFSET_KEY + key[2:] if key < _OFFSET_KEY and key[:2] in _OFFSET_KEYS else key
+
+
 class _Pass:
     def __init__(self) -> None:
         self._last: _Written = {}
+        self._run = _Run()
         self.open: dict[int, _Values] = {}
         self.records = 0
         self._unknown: set[int] = set()
 
     def take(self, found: Scan) -> None:
-        if None in found.keys:
+        if NO_KEY in found.kinds or NO_KEY | NO_VALUE in found.kinds:
             raise ProtocolError(f"the record at offset {found.offsets[found.keys.index(None)]} has no key")
         keys = cast("list[bytes]", found.keys)
-        if keys and min(keys) < _OFFSET_KEY:
-            keys = [_OFFSET_KEY + key[2:] if key[:2] in _OFFSET_KEYS else key for key in keys]
-        records = zip(keys, zip(found.bases, found.offsets, found.values, strict=True), strict=True)
         self.records += len(keys)
-        if not found.has_transactions and not (self.open and None in found.values):
-            self._last.update(records)
+        if not found.has_transactions and not (self.open and NO_VALUE in found.kinds):
+            self._run.add(keys, found)
+            if self._run.scans >= _RUN_SCANS:
+                self._end_run()
             return
+        self._end_run()
+        columns = zip(found.bases, found.offsets, found.values, strict=True)
+        records = zip(map(_in_one_version, keys), columns, strict=True)
         for index, attributes in enumerate(found.attributes):
             producer_id = found.producer_ids[index]
             for key, record in islice(records, found.starts[index + 1] - found.starts[index]):
@@ -83,6 +111,13 @@ class _Pass:
                 else:
                     self._last[key] = record
 
+    def _end_run(self) -> None:
+        run, self._run, last = self._run, _Run(), self._last
+        for stored_key, index in paced(run.last_index.items()):
+            key, offset = _in_one_version(stored_key), run.offsets[index]
+            if key not in last or last[key][1] <= offset:  # the run may have it in two versions
+                last[key] = (run.bases[index], offset, run.values[index])
+
     def _end_transaction(self, producer_id: int, marker_key: bytes | None) -> None:
         self.records -= 1
         written = self.open.pop(producer_id, {})
@@ -94,6 +129,7 @@ class _Pass:
 
     def by_type(self) -> tuple[_Values, list[_Values]]:
         """The offsets, and the records of each of `STORED_TYPES`."""
+        self._end_run()
         offsets: _Values = {}
         groups: list[_Values] = [{} for _ in STORED_TYPES]
         by_prefix = {
