@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import sys
 import threading
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
@@ -23,6 +25,7 @@ _PATIENCE_MS: Final = 10
 """How long a handler thread waits for the lock, and how often it is tried afterwards."""
 _MAX_WAIT_MS: Final = 500
 """Then the requests are dispatched again anyway: the lock's holder may be stuck behind a disk."""
+_INVITED: Final = 2
 
 
 class _Retry(TimerTask):
@@ -34,38 +37,67 @@ class _Retry(TimerTask):
         self._check()
 
 
+class _Line:
+    def __init__(self) -> None:
+        self.waiting: deque[Request] = deque()
+        self.invited: set[Request] = set()
+        """Dispatched again since the group was last found busy. Only these may pass the others."""
+
+
 class GroupGate:
-    """Thread-safe. A connection sends nothing else while its request waits, which bounds their number."""
+    """Thread-safe. A connection sends nothing else while its request waits, which bounds their number.
+
+    Each request that gets through invites two more. If all came at once, the first to find the group busy would send
+    the rest back, over and over.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._waiting: dict[Group, list[Request]] = {}
+        self._lines: dict[Group, _Line] = {}
 
     def takes(self, call: Call[Any]) -> bool:
         """Whether the call waits, and will be dispatched again."""
         coordinator, request = call.broker.group_coordinator, call.request
         group_id = request.group_id or next((each.group_id for each in getattr(request, "groups", ())), "")
         group = coordinator.owned.served(coordinator.partition_for(group_id), group_id)
+        if group is None:
+            return False
         # Lock-free: a stale answer only changes how the request waits.
-        if group is None or (group not in self._waiting and _is_free(group, _PATIENCE_MS)):
+        line = self._lines.get(group)
+        may_try = line is None or call.raw in line.invited
+        if may_try and _is_free(group, _PATIENCE_MS):
+            if line is not None:
+                line.invited.discard(call.raw)
+                self._invite(group, line, _INVITED)
             return False
         if call.header.api_key == ApiKey.HEARTBEAT and call.broker.replica_manager.disks.is_slow:
             return False  # a write may hang with the lock, and the handler can do without that
         with self._lock:
-            waiting = self._waiting.setdefault(group, [])
-            waiting.append(call.raw)
-            if len(waiting) > 1:
-                return True
-        self._check(coordinator.timer, group, 0)
+            is_first = group not in self._lines
+            line = self._lines.setdefault(group, _Line())
+            line.waiting.append(call.raw)
+            if may_try:
+                line.invited.clear()
+        if is_first:
+            self._check(coordinator.timer, group, line, 0)
         return True
 
-    def _check(self, timer: Timer, group: Group, waited_ms: int) -> None:
-        if waited_ms < _MAX_WAIT_MS and not _is_free(group, 0):
-            timer.add(_Retry(partial(self._check, timer, group, waited_ms + _PATIENCE_MS)))
-            return
+    def _check(self, timer: Timer, group: Group, line: _Line, busy_ms: int) -> None:
+        if _is_free(group, 0):
+            busy_ms = 0
+            self._invite(group, line, _INVITED)
+        elif busy_ms >= _MAX_WAIT_MS:
+            self._invite(group, line, sys.maxsize)
+        if self._lines.get(group) is line:
+            timer.add(_Retry(partial(self._check, timer, group, line, busy_ms + _PATIENCE_MS)))
+
+    def _invite(self, group: Group, line: _Line, most: int) -> None:
         with self._lock:
-            waiting = self._waiting.pop(group)
-        for request in waiting:
+            invited = [line.waiting.popleft() for _ in range(min(most, len(line.waiting)))]
+            line.invited.update(invited)
+            if invited and not line.waiting:
+                del self._lines[group]
+        for request in invited:
             request.dispatch_again()
 
 

@@ -242,7 +242,8 @@ class ConsumerGroupCoordinator:
         if after is before:
             return before
         update.make(SetCurrent(member_id, after))
-        logger.info(
+        logger.log(
+            logging.DEBUG if (after.assigned, after.state) == (before.assigned, before.state) else logging.INFO,
             "group %s: member %s at epoch %d is %s with %d partitions assigned and %d pending revocation",
             group.group_id,
             member_id,

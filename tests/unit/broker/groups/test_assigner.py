@@ -1,8 +1,12 @@
 """When and where assignments are computed (KIP-1263)."""
 
+import itertools
 import threading
+from collections import deque
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -11,6 +15,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.share_settings import ShareGroupSettings, _PacedSettings
 from odradek.broker.groups.consumer.assignors.uniform import assign_uniform
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
+from odradek.broker.requests import _group_gate
 from odradek.broker.requests._group_gate import GroupGate
 from odradek.network.protocol.api import ApiKey
 from tests.support.consumer_groups import CONFIG, Client, group_of
@@ -141,7 +146,7 @@ def test_requests_for_a_busy_group_wait_without_a_thread(is_loading):
     taken, released = threading.Event(), threading.Event()
 
     def call(number):
-        raw = SimpleNamespace(dispatch_again=lambda: dispatched.append(number))
+        raw = Mock(dispatch_again=lambda: dispatched.append(number))
         broker = SimpleNamespace(group_coordinator=coordinator.core)
         header = SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
         return SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"), raw=raw)
@@ -161,3 +166,22 @@ def test_requests_for_a_busy_group_wait_without_a_thread(is_loading):
     holder.join()
     coordinator.advance(20, 10)
     assert (dispatched, gate.takes(call(3))) == ([1, 2], False)
+
+
+def test_a_group_that_is_often_busy_sends_few_requests_back(monkeypatch):
+    coordinator, gate, queue = Assigning(4), GroupGate(), deque()
+    coordinator.joined("a")
+    tries = itertools.count()
+    monkeypatch.setattr(_group_gate, "_is_free", lambda *_: next(tries) % 10 > 1)
+    broker, header = SimpleNamespace(group_coordinator=coordinator.core), SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
+    for _ in range(300):
+        call = SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"))
+        call.raw = Mock(dispatch_again=partial(queue.append, call))
+        queue.append(call)
+    dispatched = served = 0
+    for _ in range(200):
+        while queue:
+            dispatched, served = dispatched + 1, served + (not gate.takes(queue.popleft()))
+        coordinator.advance(10, 10)
+    assert served == 300
+    assert dispatched < 4 * 300
