@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 import uuid
 
 from benchmarks.aged._measure import WAIT_MS
@@ -11,6 +12,7 @@ from benchmarks.async_connection import AsyncConnection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
 
+_START_INTERVAL_S = 0.002
 _NOT_YET = (ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.NOT_COORDINATOR)
 
 
@@ -68,9 +70,11 @@ class Deployment:
         leaving, self._members = self._members[: self._size // 5], self._members[self._size // 5 :]
         for member in leaving:
             member.is_leaving.set()
+        due = time.monotonic()
         while len(self._members) < self._size:
             self._members.append(_Member(self._address, self._topics))
-            await asyncio.sleep(0.002)
+            if (due := due + _START_INTERVAL_S) > time.monotonic():
+                await asyncio.sleep(due - time.monotonic())
         total = sum(map(self._partitions.__getitem__, self._topics))
         async with asyncio.timeout(WAIT_MS / 1000):
             await asyncio.gather(*(member.task for member in leaving))
