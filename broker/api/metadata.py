@@ -40,7 +40,9 @@ from odradek.network.protocol.messages.metadata import (
     MetadataResponseTopic,
 )
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer._pacing import give_way
 
+_MANY_PARTITIONS = 1_000
 _DESCRIBE, _TOPIC = Operation.DESCRIBE, ResourceType.TOPIC  # looked up once, not for each topic
 
 
@@ -58,6 +60,11 @@ def creates_topics_of(broker: BrokerContext, request: MetadataRequest) -> bool:
     return any(topic.name is not None and topic.name not in known for topic in request.topics or ())
 
 
+def has_many_partitions(snapshot: MetadataSnapshot) -> bool:
+    """Then a request for all topics is left to a handler thread, and gives way to a busy event loop."""
+    return len(snapshot.topics) > _MANY_PARTITIONS or sum(map(len, snapshot.topics.values())) > _MANY_PARTITIONS
+
+
 @api(ApiKey.METADATA, versions=(0, 13), kafka4_from=13, error_form=_error_form, needs_brokers=True)
 def handle(call: Call[MetadataRequest]) -> MetadataResponse:
     request, broker, version = call.request, call.broker, call.version
@@ -65,6 +72,8 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse:
     if version < 12 and any(topic.name is None or topic.topic_id != ZERO_UUID for topic in request.topics or ()):
         raise ApiError(ErrorCode.INVALID_REQUEST)
     if request.topics is None or (version == 0 and not request.topics):
+        if has_many_partitions(snapshot):
+            give_way()
         names = [name for name in snapshot.topics if may(call, _DESCRIBE, _TOPIC, name, explicit=False)]
         topics = _topics(call, snapshot, names)
     elif version >= 12 and any(topic.topic_id != ZERO_UUID for topic in request.topics):

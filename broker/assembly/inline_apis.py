@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final
 
-from odradek.broker.api.metadata import creates_topics_of
+from odradek.broker.api.metadata import creates_topics_of, has_many_partitions
 from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_group_busy
@@ -74,9 +74,9 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
         if request.size > MAX_BYTES:
             return False
         topics = request.message.topics
-        known = len(broker.metadata_cache.snapshot.topics)
-        if topics is None:
-            return known <= MAX_METADATA_TOPICS
+        if topics is None or not (topics or request.header.api_version):
+            snapshot = broker.metadata_cache.snapshot
+            return len(snapshot.topics) <= MAX_METADATA_TOPICS and not has_many_partitions(snapshot)
         return len(topics) <= MAX_METADATA_TOPICS and not creates_topics_of(broker, request.message)
 
     rule = InlineRule(
