@@ -59,6 +59,7 @@ from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.replication import IdempotentLoad, log_content, read_back, seen_partitions, wait_in_sync
 from tests.support.share_member import ACCEPT, ShareMember, ShareSession, new_group, ranges
+from tests.support.spoiling import evict
 
 pytestmark = linux_only("the library that makes calls hang is preloaded")
 
@@ -94,6 +95,11 @@ class Site(Cluster):
             if self.victim.replica(topic, 0).parent == self.victim.log_dirs[directory]:
                 assert not write(self.brokers[(replicas or (self.victim.broker_id,))[0]], topic).error_code
                 return topic
+
+    def evict(self, topic):
+        """Recent records in the page cache are read on the event loop. These have to come from the disk."""
+        for path in self.victim.replica(topic, 0).glob("*.log"):
+            evict(path)
 
     def get(self, path):
         try:
@@ -203,6 +209,7 @@ def test_one_call_hangs_beside_another_directory_and_a_group(site, call):
     cluster = site(settings=NEVER_STALLED)
     broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
     stuck, member = cluster.connect(), Member(cluster)
+    cluster.evict(slow)
     cluster.disk.hang("read" if call == "read" else "write", once=True)
     if call == "write":
         send(stuck, slow)
@@ -529,6 +536,7 @@ def test_a_share_consumers_read_of_old_records_delays_no_producer(site):
     for _ in range(3):
         assert not wire.produce(broker, topic, wire.batch([bytes(600_000)])).error_code
     wire.pause(2.5)  # until the records are old
+    cluster.evict(topic)
     cluster.disk.hang("read")
     assert not ranges(member.fetch())
     cluster.wait_hanging()
@@ -743,6 +751,7 @@ def test_reads_of_old_records_hang_and_delay_only_their_readers(site, request_ki
     broker, old, other = cluster.victim, cluster.topic_in(0), cluster.topic_in(0)
     by_time = [ListOffsetsTopic(name=old, partitions=[ListOffsetsPartition(timestamp=1)])]
     stuck = [cluster.connect() for _ in range(MAX_SPARES + 20)]
+    cluster.evict(old)
     cluster.disk.hang("read")
     for connection in stuck:
         if request_kind == "fetch":
