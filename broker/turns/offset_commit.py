@@ -53,7 +53,7 @@ class OffsetCommitGroups:
             try:
                 commit = decisions.by_connection.get(request.connection)
                 offsets = None if commit is None else commit.offsets_in(request)
-                if commit and offsets and (authorizer.allows_everything or commit.is_allowed(request, authorizer)):
+                if commit and offsets and (authorizer.allows_everything or decisions.is_allowed(request, commit)):
                     partition = commit.partition
                 elif commit := _parse_small(request):
                     offsets, partition = None, partition_for(commit.committer.group_id, decisions.partitions)

@@ -15,7 +15,7 @@ from odradek.broker.groups.records._commit_series import CommitSeries
 from odradek.broker.requests._offset_commit.responses import Reply
 from odradek.broker.requests._offset_commit.wire import ParsedCommit, layout_of
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.security.authorization import Authorizer, Operation, ResourceType
+from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.server.connection_info import ConnectionInfo
 from odradek.network.server.request import Request
 
@@ -24,12 +24,14 @@ MAX_KEPT_BYTES: Final = 16 << 20
 _MAX_OFFERED_BYTES: Final = 32 * MAX_KEPT_BYTES
 """With those that were not kept. Then all are forgotten, so that closed connections give way."""
 _DECISION_BYTES, _OFFSET_BYTES = 1500, 600
+_REPEATS_THAT_PAY: Final = 8
+"""Making a decision costs about what so many repeated commits save."""
 
 
 class Decision:
     """An admitted commit without its offsets. `partition` is that of the offsets topic.
 
-    `misses` counts the connection's other commits since the last repeated one.
+    `repeats` counts the repeated commits in a row, and `misses` the connection's other commits since a row that paid.
     """
 
     __slots__ = (
@@ -41,13 +43,14 @@ class Decision:
         "cost",
         "misses",
         "partition",
+        "repeats",
         "reply",
         "series",
     )
 
     def __init__(self, request: Request, parsed: ParsedCommit, partition: int, offsets: Offsets, reply: Reply) -> None:
         self.committer, self.partition, self.reply = parsed.committer, partition, reply
-        self.misses = 0
+        self.misses = self.repeats = 0
         self.series = CommitSeries(offsets)
         self._size, self._version = request.size, request.header.api_version
         self._unpack = layout_of(parsed, request.body_offset).unpack
@@ -62,14 +65,6 @@ class Decision:
             return None
         fields = self._unpack(request.frame)
         return fields[1::2] if fields[::2] == self._constants else None
-
-    def is_allowed(self, request: Request, authorizer: Authorizer) -> bool:
-        connection = request.connection
-        connection.api_key = request.header.api_key
-        may_read = partial(authorizer.authorize, connection, Operation.READ)
-        return may_read(ResourceType.GROUP, self.committer.group_id) and all(
-            may_read(ResourceType.TOPIC, topic) for topic in self.series.topics
-        )
 
 
 class Decisions:
@@ -96,11 +91,27 @@ class Decisions:
             return self
         return Decisions(broker)
 
+    def is_allowed(self, request: Request, decision: Decision) -> bool:
+        """A denial ends the decision: the full checks that follow log it as well."""
+        connection = request.connection
+        connection.api_key = request.header.api_key
+        may_read = partial(self._broker.authorizer.authorize, connection, Operation.READ)
+        if may_read(ResourceType.GROUP, decision.committer.group_id) and all(
+            may_read(ResourceType.TOPIC, topic) for topic in decision.series.topics
+        ):
+            return True
+        self.by_connection.pop(connection, None)
+        return False
+
     def wants(self, connection: ConnectionInfo) -> bool:
-        """Count a commit that repeats nothing. Of a connection that sends only such, few are worth a decision."""
+        """Count a commit that repeats nothing. Of a connection that often sends such, few are worth a decision."""
+        if self._cost > MAX_KEPT_BYTES:
+            self._cost += _DECISION_BYTES
+            return False
         if (last := self.by_connection.get(connection)) is None:
             return True
-        last.misses += 1
+        last.misses = 1 if last.repeats >= _REPEATS_THAT_PAY else last.misses + 1
+        last.repeats = 0
         return last.misses <= 2 or last.misses % 16 == 0
 
     def keep(self, connection: ConnectionInfo, decision: Decision) -> None:

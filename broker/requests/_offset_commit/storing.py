@@ -97,7 +97,7 @@ class Commits:
 
     def repeat(self, call: Call[Any], decision: Decision, numbers: Sequence[int]) -> None:
         """`add` for an authorized request that differs from the decided one only in the `numbers` of its offsets."""
-        decision.misses = 0
+        decision.repeats += 1
         self.waiting[call] = decision.partition, decision.reply
         commit = (
             decision.committer,

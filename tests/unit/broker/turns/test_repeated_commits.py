@@ -1,5 +1,6 @@
 """The decision about a commit outlives its turn, and no change that it rests on."""
 
+import logging
 import tracemalloc
 from random import Random
 
@@ -16,6 +17,7 @@ from odradek.broker.groups.records.offset_batches import offsets_batch
 from odradek.broker.requests._offset_commit import decisions
 from odradek.broker.requests._offset_commit.storing import Commits
 from odradek.broker.requests._offset_commit.wire import parse_commit
+from odradek.broker.security import acl_authorizer
 from odradek.broker.security.acls import ALLOW, DENY, LITERAL, Binding, Entry, Pattern
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
@@ -72,7 +74,9 @@ class Consumer:
     def settle(self, version=9):
         """Metadata that follows the topic's creation may end the first decisions."""
         before = self.repeats
-        eventually(lambda: self.commit(version) == 0 and self.repeats > before, "a repeated commit")
+        eventually(
+            lambda: not any(self.commit(version) for _ in range(10)) and self.repeats > before + 8, "repeated commits"
+        )
 
     @property
     def is_stored(self):
@@ -113,6 +117,32 @@ def test_metadata_that_is_too_long_is_refused_every_time(consumer):
 def test_a_new_acl_holds_from_the_next_commit_on(broker, consumer, resource):
     add_acl(broker, resource, consumer.name, DENY)
     assert (consumer.commit(), consumer.is_stored) == (ErrorCode[f"{resource.name}_AUTHORIZATION_FAILED"], False)
+
+
+def test_a_denied_consumer_is_logged_once_for_each_commit(broker, consumer, caplog):
+    add_acl(broker, ResourceType.TOPIC, consumer.name, DENY)
+    consumer.commit()
+    with caplog.at_level(logging.INFO, acl_authorizer.logger.name):
+        caplog.clear()
+        assert [consumer.commit() for _ in range(3)] == [ErrorCode.TOPIC_AUTHORIZATION_FAILED] * 3
+    assert sum("is Denied" in line for line in caplog.messages) == 3
+
+
+@pytest.mark.parametrize(
+    ("run", "limit", "counts"),
+    [(2, 1 << 20, range(1, 12)), (4, 1 << 20, range(1, 12)), (20, 1 << 20, [10]), (200, 0, [1])],
+    ids=["pairs", "fours", "long runs", "no room"],
+)
+def test_few_decisions_are_made_that_do_not_pay(broker, consumer, monkeypatch, run, limit, counts):
+    made, keep, kept = [], decisions.Decisions.keep, decisions.Decisions(broker.context)
+    monkeypatch.setattr(decisions, "MAX_KEPT_BYTES", limit)
+    monkeypatch.setattr(decisions.Decisions, "current", lambda _: kept)
+    monkeypatch.setattr(decisions.Decisions, "keep", lambda *arguments: made.append(keep(*arguments)))
+    for number in range(200):
+        consumer.message.topics[0].partitions[1].partition_index = number // run % 2
+        assert consumer.commit() == 0
+    assert len(made) in counts
+    assert consumer.is_stored
 
 
 def test_a_connection_with_another_principal_is_authorized_again(consumer):
