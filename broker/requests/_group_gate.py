@@ -38,7 +38,8 @@ class _Retry(TimerTask):
 
 
 class _Line:
-    def __init__(self) -> None:
+    def __init__(self, served: Callable[[], Group | None]) -> None:
+        self.served = served
         self.waiting: deque[Request] = deque()
         self.invited: set[Request] = set()
         """Dispatched again since the group was last found busy. Only these may pass the others."""
@@ -59,7 +60,8 @@ class GroupGate:
         """Whether the call waits, and will be dispatched again."""
         coordinator, request = call.broker.group_coordinator, call.request
         group_id = request.group_id or next((each.group_id for each in getattr(request, "groups", ())), "")
-        group = coordinator.owned.served(coordinator.partition_for(group_id), group_id)
+        partition = coordinator.partition_for(group_id)
+        group = coordinator.owned.served(partition, group_id)
         if group is None:
             return False
         # Lock-free: a stale answer only changes how the request waits.
@@ -74,7 +76,7 @@ class GroupGate:
             return False  # a write may hang with the lock, and the handler can do without that
         with self._lock:
             is_first = group not in self._lines
-            line = self._lines.setdefault(group, _Line())
+            line = self._lines.setdefault(group, _Line(partial(coordinator.owned.served, partition, group_id)))
             line.waiting.append(call.raw)
             if may_try:
                 line.invited.clear()
@@ -83,7 +85,9 @@ class GroupGate:
         return True
 
     def _check(self, timer: Timer, group: Group, line: _Line, busy_ms: int) -> None:
-        if _is_free(group, 0):
+        if line.served() is not group:  # moved, replaced or deleted: its requests would invite no others
+            self._invite(group, line, sys.maxsize)
+        elif _is_free(group, 0):
             busy_ms = 0
             self._invite(group, line, _INVITED)
         elif busy_ms >= _MAX_WAIT_MS:

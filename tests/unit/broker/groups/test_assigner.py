@@ -185,3 +185,22 @@ def test_a_group_that_is_often_busy_sends_few_requests_back(monkeypatch):
         coordinator.advance(10, 10)
     assert served == 300
     assert dispatched < 4 * 300
+
+
+def test_requests_that_wait_for_a_group_hear_at_once_that_it_has_moved(monkeypatch):
+    coordinator, gate, queue = Assigning(4), GroupGate(), deque()
+    coordinator.joined("a")
+    broker, header = SimpleNamespace(group_coordinator=coordinator.core), SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
+    with monkeypatch.context() as patch:
+        patch.setattr(_group_gate, "_is_free", lambda *_: False)
+        for _ in range(300):
+            call = SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"))
+            call.raw = Mock(dispatch_again=partial(queue.append, call))
+            assert gate.takes(call)
+    coordinator.core.owned.unload(coordinator.core.partition_for("g"), None)
+    served = 0
+    for _ in range(3):
+        coordinator.advance(10, 10)
+        while queue:
+            served += not gate.takes(queue.popleft())
+    assert served == 300
