@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import mmap
 import os
 import tempfile
@@ -111,7 +112,13 @@ class OffsetMap:
         if self._file is None:
             file = self._file = with_spare(partial(watched, _nameless_file, self._directory))
             weakref.finalize(self, watched, lambda _: file.close(), self._directory)
-        pwrite_fully(self._file.fileno(), self._recent, self._file_bytes)
+        try:
+            pwrite_fully(self._file.fileno(), self._recent, self._file_bytes)
+        except OSError as error:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT):  # `statvfs` does not show a user's quota
+                raise
+            watched(os.ftruncate, self._file.fileno(), self._file_bytes)
+            return False
         self._recent, self._file_bytes = bytearray(), size
         return True
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 from array import array
 from hashlib import md5
 from pathlib import Path
@@ -90,3 +92,23 @@ def test_on_a_full_disk_long_keys_fill_the_memory_and_one_always_fits(monkeypatc
     offsets = OffsetMap(1 << 20)
     offsets.put(bytes(2 << 20), 7)
     assert (offsets.put_all([None, b"k"], array("q", [8, 9]), 100), offsets.latest_offset) == (1, 7)
+
+
+@pytest.mark.parametrize("code", [errno.EDQUOT, errno.ENOSPC])
+def test_a_file_that_cannot_grow_fills_the_map_and_returns_the_space(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, code: int
+) -> None:
+    """An error would take the log directory offline. `statvfs` does not show a user's quota."""
+    pwrite, files, quota = os.pwrite, set(), 3 << 19
+
+    def limited(fd: int, data: bytes, position: int) -> int:
+        files.add(fd)
+        if position >= quota:
+            raise OSError(code, os.strerror(code))
+        return pwrite(fd, data[: quota - position], position)
+
+    monkeypatch.setattr(os, "pwrite", limited)
+    offsets, keys = OffsetMap(24 * 10, str(tmp_path)), [bytes([number]) * (1 << 20) for number in range(3)]
+    assert offsets.put_all(keys, array("q", range(3)), 9) == 2
+    assert [offsets.get(key) for key in keys] == [0, 1, -1]
+    assert [os.fstat(fd).st_size for fd in files] == [4 + (1 << 20)]
