@@ -116,9 +116,10 @@ class CheckedRead:
             self._ranges = segment.checked
         if is_repeated or self._stop < self._end[1]:
             self._ranges = CheckedRanges()  # it neither uses nor displaces the ranges of other readers
-        known = self._known = self._ranges.around(self._offset, self._now_ns)
-        probed = 0
-        if known is not None and self._offset in known.offsets:  # before the search, which loads evicted pages
+        self._known, probed = self._ranges.around(self._offset, self._now_ns), 0
+        if self._known is not None:  # if its first page has been evicted, the index may have been too
+            self._probe(0, self._known.positions.start + 1)
+        if (known := self._known) is not None and self._offset in known.offsets:  # before the search, which loads evicted pages
             start = segment.offset_index.lookup(self._offset).position
             probed = max(start, known.positions.start) + _SEARCHED_BYTES + max_size
             self._probe(start, probed)
