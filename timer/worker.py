@@ -109,7 +109,7 @@ class Worker:
             self._workers.remove(self)
 
     def join(self, timeout_ms: float = JOIN_MS) -> bool:
-        """Wait for the thread to end after `request_stop`; False, and a line in the log, if it takes longer.
+        """Wait for the thread to end after `request_stop`; False, and a warning if it has waited, if it takes longer.
 
         A thread that does not wait for itself: called by a step, this is True at once.
         """
@@ -117,10 +117,9 @@ class Worker:
         if thread is None or thread is threading.current_thread():
             return True
         thread.join(timeout_ms / 1000)
-        if thread.is_alive():
+        if (is_alive := thread.is_alive()) and timeout_ms:
             logger.warning("%s did not stop within %g ms; no longer waiting for it", self.name, timeout_ms)
-            return False
-        return True
+        return not is_alive
 
     def stop(self, timeout_ms: float = JOIN_MS) -> bool:
         """`request_stop` and `join`."""

@@ -48,3 +48,8 @@ def test_the_only_name_is_awaited_until_the_client_stops(names):
     resolver = resolver_of("slow", "unknown")
     assert resolver.addresses(lambda: True) == []
     assert resolver.addresses(names[0].set) == [SLOW]
+
+
+def test_a_lookup_that_is_under_way_causes_no_warning(names, caplog):
+    assert resolver_of("slow", "fast").addresses(bool) == [FAST]
+    assert not caplog.records
