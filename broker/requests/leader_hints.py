@@ -15,12 +15,17 @@ S = TypeVar("S")
 
 
 def current_leader(call: Call[Any], tp: TopicPartition, make: Callable[..., S]) -> S:
-    """The `LeaderIdAndEpoch` of a partition: as its replica here knows, else as the metadata does, else -1 and -1."""
+    """The `LeaderIdAndEpoch` of a partition: as its replica here knows, else as the metadata does, else -1 and -1.
+
+    Without a leader it has no epoch either, so that the tag is left out: librdkafka crashes on one that names nobody.
+    """
+    leader = epoch = -1
     partition = call.broker.replica_manager.partitions.get(tp)
     if partition is not None and partition.leader_id is not None:
-        return make(leader_id=partition.leader_id, leader_epoch=partition.leader_epoch)
-    state = call.broker.metadata_cache.partition_state(tp.topic, tp.partition)
-    return make() if state is None else make(leader_id=state.leader, leader_epoch=state.leader_epoch)
+        leader, epoch = partition.leader_id, partition.leader_epoch
+    elif (state := call.broker.metadata_cache.partition_state(tp.topic, tp.partition)) is not None:
+        leader, epoch = state.leader, state.leader_epoch
+    return make() if leader < 0 else make(leader_id=leader, leader_epoch=epoch)
 
 
 def endpoints(call: Call[Any], leaders: Iterable[int], make: Callable[..., S]) -> list[S]:
