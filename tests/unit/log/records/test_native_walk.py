@@ -138,7 +138,7 @@ def test_the_python_walk_is_chosen_with_a_reason(monkeypatch, switch, error, cau
     def load(name):
         if error:
             raise error
-        return SimpleNamespace(summarize=len, scan=abs, split=max, follow=min)
+        return SimpleNamespace(summarize=len, scan=abs, split=max, follow=min, CheckedBatch=tuple)
 
     monkeypatch.setenv("ODRADEK_NO_EXTENSIONS", switch)
     monkeypatch.setattr(_summary, "import_module", load)
