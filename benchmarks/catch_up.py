@@ -10,7 +10,9 @@ from __future__ import annotations
 
 import argparse
 import os
+import signal
 import statistics
+import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
@@ -79,6 +81,7 @@ def main() -> None:
     parser.add_argument("--megabytes", type=int, default=400, help="in each round")
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the brokers are stopped
     with targets_of(variants_of(options), 1) as targets:
         for target in targets:
             target.start()

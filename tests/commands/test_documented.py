@@ -17,6 +17,7 @@ TIMEOUT_S = 1200
 ONE_ROUND = "--quick --warm-up 0 --spare 0"
 SHORT_FORMS = {
     "benchmarks.aged": ["--scale 0.01"],
+    "benchmarks.catch_up": ["--megabytes 4 --rounds 1"],
     "benchmarks.cold_start": ["--quick --rounds 1"],
     "benchmarks.command_line": [ONE_ROUND],
     "benchmarks.interpreters": [ONE_ROUND],
