@@ -57,6 +57,7 @@ def installed(owner: Runtime, net: Net, disk: Disk) -> Iterator[Patch]:
         clock = sys.modules["odradek.timer.clock"]
         assert vars(clock)["time"] is time
         patch(clock, "time", threads.TIME)
+        patch(clock.SystemClock, "monotonic_ns", staticmethod(threads.TIME.monotonic_ns))  # bound at its import
         patch(connection, "socket", socket_module(net))
         install_event_loop(patch)
         disk.install(patch)
