@@ -64,7 +64,7 @@ class RemoteReads:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
         if (manifest := remote.manifest) is None:  # the objects may still be there
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "the partition's manifest is missing")
-        return manifest.end_offset > max(manifest.log_start_offset, log.log_start_offset)
+        return manifest.end_offset > max(manifest.log_start_offset, log.recorded_start)
 
     def look_up(
         self, lookups: Sequence[Callable[[], T]], timeout_ms: int, on_done: Callable[[list[T | Exception]], None]

@@ -119,7 +119,9 @@ class CheckedRead:
         self._known, probed = self._ranges.around(self._offset, self._now_ns), 0
         if self._known is not None:  # if its first page has been evicted, the index may have been too
             self._probe(0, self._known.positions.start + 1)
-        if (known := self._known) is not None and self._offset in known.offsets:  # before the search, which loads evicted pages
+        if (
+            known := self._known
+        ) is not None and self._offset in known.offsets:  # before the search, which loads evicted pages
             start = segment.offset_index.lookup(self._offset).position
             probed = max(start, known.positions.start) + _SEARCHED_BYTES + max_size
             self._probe(start, probed)

@@ -43,8 +43,8 @@ def pass_lost_front(partition: Partition, log: PartitionLog, copies: Copies) -> 
     """For a log that `lacks_front`. Raises `ApiError` if the store does not answer."""
     old = log.recorded_start
     start = min(stored_from(log), log.high_watermark, *(each.stored_from for each in copies.replicas))
-    if copies.unreached:
-        return
+    if copies.unreached or not (log.config.remote_storage_enable or log.env.may_expire(log.topic_partition)):
+        return  # as for retention, the store may know the topic as tiered
     tier = partition.environment.remote_tier
     if start <= old or (log.config.remote_storage_enable and remote_tier_of(tier).has_records(log)):
         log.notes.has_local_front &= log.high_watermark < stored_from(log)

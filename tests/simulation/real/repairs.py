@@ -10,6 +10,7 @@ from odradek.broker.replication._repair.attempt import Attempt
 from odradek.broker.replication._repair.peers import Peers
 from odradek.controller.config import ControllerConfig
 from odradek.log._directory import State
+from odradek.log.files.checkpoint import START_CHECKPOINT
 from odradek.log.management import _set_aside
 from odradek.log.partition._damage import Damage, damage_of, report_damage
 from odradek.log.records.batch import LOG_OVERHEAD
@@ -602,6 +603,37 @@ def a_tiered_log_keeps_its_start_if_the_store_has_the_files_that_are_gone(site):
         site.overwrite(path, b"")
     _scrub(site, EVENTS, *BROKERS)
     site.check_all()
+
+
+def _keeps_its_start(site, *numbers):
+    site.cluster.runtime.run_for(3_000)
+    if any(site.log(each).recorded_start for each in numbers):
+        raise InvariantBroken(Invariant.JUSTIFIED_START, "the store has the records, or may have them")
+
+
+@script
+def a_tiered_log_without_its_checkpoints_keeps_what_ends_where_its_files_begin(site):
+    _begin_tiered(site, 4, replicas=[1], local_retention_bytes="1")
+    site.wait(lambda: site.log(1).number_of_segments == 1)
+    site.stop(1)
+    _forget(site, 1, EVENTS, START_CHECKPOINT, "leader-epoch-checkpoint")
+    site.start(1)
+    _keeps_its_start(site, 1)
+
+
+@script
+def a_log_keeps_its_start_while_the_store_may_know_it_as_tiered(site):
+    _begin(site)
+    start = _remove_first_segments(site, EVENTS, dict.fromkeys(BROKERS, 1), ".log")[1]
+    site.start(1, 2)
+    for number in (1, 2):
+        site.log(number).env.may_expire = lambda _: False
+    site.start(3)
+    site.log(3).env.may_expire = lambda _: False
+    _keeps_its_start(site, *BROKERS)
+    for number in BROKERS:
+        site.log(number).env.may_expire = lambda _: True
+    site.wait(lambda: all(site.log(each).recorded_start == start for each in BROKERS), Invariant.REPAIR)
 
 
 @script
