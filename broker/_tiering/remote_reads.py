@@ -57,14 +57,15 @@ class RemoteReads:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
 
     def has_records(self, log: PartitionLog) -> bool:
+        """Only the absence of objects shows that there are none: a manifest may have gone back."""
         remote = self._tiering.remote_logs.of(log)
         try:
             remote.refresh()
+            if remote.manifest is None:  # it may be another store than the one that has them
+                raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "the partition's manifest is missing")
+            return any(remote.store.keys(remote.place.data_prefix))
         except StoreError as error:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
-        if (manifest := remote.manifest) is None:  # the objects may still be there
-            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "the partition's manifest is missing")
-        return manifest.end_offset > max(manifest.log_start_offset, log.recorded_start)
 
     def look_up(
         self, lookups: Sequence[Callable[[], T]], timeout_ms: int, on_done: Callable[[list[T | Exception]], None]

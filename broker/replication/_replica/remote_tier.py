@@ -71,7 +71,7 @@ class RemoteTier(Protocol):
         """For a repair: the stored batches of the offsets, local or not. Blocks, and raises `ApiError`."""
 
     def has_records(self, log: PartitionLog) -> bool:
-        """Whether the store may have any from the recorded start on. Blocks, and raises `ApiError`."""
+        """Whether the store may have any of the partition. Blocks, and raises `ApiError`."""
 
     def look_up(
         self, lookups: Sequence[Callable[[], T]], timeout_ms: int, on_done: Callable[[list[T | Exception]], None]

@@ -25,6 +25,12 @@ def test_recoveries_pass_and_reach_the_commands():
         assert re.search(f", {what}: [1-9]", summary), (what, summary)
 
 
+def test_a_manifest_that_has_gone_back_does_not_end_a_log_without_checkpoints():
+    trace = simulate("917020", "1", "--recoveries", "--trace")
+    assert "files ['without checkpoints'], manifest earlier" in trace
+    assert "1 of 1 seeds pass" in trace
+
+
 def test_a_seed_gives_the_same_trace():
     trace = simulate("3", "--trace")
     assert "uploaded offsets" in trace
