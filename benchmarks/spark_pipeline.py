@@ -166,7 +166,8 @@ class Bench:
         def first(encoded: Any) -> Any:
             return schemas.from_schema_registry(encoded.limit(1000), self._registry, schema_id=schema.id).collect()
 
-        assert first(theirs()) == first(ours()), "the sides write different values"
+        with self.sampler.running():  # Spark ends the workers of a limit, whose time would count as another process's
+            assert first(theirs()) == first(ours()), "the sides write different values"
         runs = [(*timed(theirs, "kafka"), *timed(ours, "odradek"), unlimited()) for _ in range(2 * rounds - 1)]
         their_wall, their_cpu, wall, cpu, free_wall = map(statistics.median, zip(*runs[-rounds:], strict=True))
         return {
