@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from odradek.broker.fetching.fetch_contexts import FollowerContext
+from odradek.broker.replication._leader.cold_reads import ColdRead
 from odradek.broker.replication.results import FetchEntry, FetchParams
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests._fetch.responses import Member, Responses, Results
@@ -55,9 +56,14 @@ class Read(Responses):
         self._is_done = True
         try:
             self._complete(results)
+        except ColdRead as cold:
+            cold.finish(lambda woken: self._finish(results + woken))
         except Exception as error:
             self._fail(error)
-            return
+        else:
+            self._finish(results)
+
+    def _finish(self, results: Results) -> None:
         self.respond(results)
         self.members = []  # the purgatory may list the completed fetch for a while
 
@@ -70,14 +76,14 @@ class Read(Responses):
         first = members[0]
         context = first.context
         if type(context) is FollowerContext:
+            context.slots = manager.partitions.slots
             # What has woken while the fetch waited comes last, with what the others left of the response's bytes.
             woken = context.woken_partitions()
             if woken:
                 members[0] = Member(first.request, first.call, context, [*first.readable, *woken], first.refused)
                 more = [cached.entry for cached in woken if cached.entry]
                 size = sum([result.size for _, result in results])
-                results += manager.read_from_log(self._params, more, update_followers=False, read_before=size)
-            context.slots = manager.partitions.slots
+                results += manager.read_from_log(self._params, more, False, size, defers=True)
         elif len(members) > 1:
             # The reads that the others were spared count as in Kafka.
             manager.metrics.partitions_read(self.entries, (len(members) - 1) * (2 if self._has_waited else 1))
