@@ -41,7 +41,9 @@ _MIN_READ_BYTES, _MAX_READ_BYTES = 32 << 10, 1 << 20
 """Of a first attempt. A fetch may allow far more bytes than its records have, and all that is read is checked."""
 _REST_NS = 20_000_000
 """How long a read serves further fetches."""
-_NOTHING_AHEAD = -1, 0
+_PREPARED_NS = 1_000_000_000
+"""How long the pages that a reader thread has just loaded count as cached."""
+_NOTHING_AHEAD = -1, 0, 0
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 _FETCH_VERSION = 12
 _PARAMS = {
@@ -123,7 +125,7 @@ class LogSource:
         self._clock = clock
         self._reported: ApiError | None = None
         self._ahead, self._is_reading_ahead = _NOTHING_AHEAD, False
-        """The offset and size of the read that has just been prepared. Lock-free: one reader at a time sets both."""
+        """The offset, size and expiry of the prepared read. Lock-free: one reader at a time sets both."""
         self._rest: _Rest | None = None
         self._used_bytes = _MAX_READ_BYTES
         """What fetches have taken of the last read. The next one is twice as large."""
@@ -150,10 +152,10 @@ class LogSource:
                 self._keep_rest(rest, span)
                 return span
             size = enough
-        (ahead, ahead_size), self._ahead = self._ahead, _NOTHING_AHEAD
+        (ahead, ahead_size, ahead_until_ns), self._ahead = self._ahead, _NOTHING_AHEAD
         while True:
             wanted = FetchPartitionData(self._partition.topic_id, first, -1, size, NO_EPOCH)
-            defers = first != ahead or size > ahead_size
+            defers = first != ahead or size > ahead_size or now_ns >= ahead_until_ns
             try:
                 found = partition_reads.read_records(
                     self._partition, _PARAMS[committed], wanted, size, is_first, 0, False, None, defers
@@ -207,7 +209,8 @@ class LogSource:
             partition_reads.read_records(
                 partition, _PARAMS[committed], wanted, size, True, 0, False, None, True
             ).release()
-        self._ahead, self._is_reading_ahead = (wanted.fetch_offset, wanted.max_bytes), False
+        self._ahead = wanted.fetch_offset, wanted.max_bytes, self._clock.monotonic_ns() + _PREPARED_NS
+        self._is_reading_ahead = False
         partition.environment.delayed.check_all(partition.topic_partition)
 
     def reset_offset(self, reset: OffsetReset) -> int:

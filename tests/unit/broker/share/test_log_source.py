@@ -182,3 +182,26 @@ def test_groups_that_displace_each_others_checks_cause_few_more_than_they_are_se
     sources = {place: LogSource(partition, backlog.clock) for place in places}
     sent = sum(take(source, place + step) for step in range(20) for place, source in sources.items())
     assert sum(backlog.checks) < 30 * sent
+
+
+@pytest.mark.parametrize(("passed_ms", "is_served"), [(900, True), (1_000, False)])
+def test_a_fetch_that_returns_late_has_its_records_prepared_again(tmp_path, monkeypatch, passed_ms, is_served):
+    backlog, queued = Backlog(tmp_path, monkeypatch), []
+
+    def read_records(_partition, _params, wanted, size, is_first, *rest):
+        if rest[-1] and not queued:
+            raise ColdRead(SimpleNamespace(read=queued.append))
+        found = LogReadResult(ErrorCode.NONE)
+        found.records = backlog.log.read(wanted.fetch_offset, size, min_one_message=is_first).records
+        found.size = found.records.size
+        return found
+
+    monkeypatch.setattr("odradek.broker.replication._leader.partition_reads.read_records", read_records)
+    environment = SimpleNamespace(delayed=SimpleNamespace(check_all=lambda _: None))
+    partition = SimpleNamespace(topic_id=None, topic_partition=None, leader_epoch=0, environment=environment)
+    source = LogSource(partition, backlog.clock)
+    assert source.read(0, 0, 1000, False, True) is None
+    queued[0]()
+    queued.clear()
+    backlog.clock.advance(passed_ms)
+    assert (source.read(0, 0, 1000, False, True) is not None, not queued) == (is_served, is_served)
