@@ -20,7 +20,7 @@ from odradek.log.files._damage_file import Damage, read_damage
 from odradek.log.files._read_errors import PAGE_BYTES, UnreadableError
 from odradek.log.files._seals import UNKNOWN, Seal, is_seal, lost_bases, read_seals, sync_seals, unseal, write_seal
 from odradek.log.files.checkpoint import START_CHECKPOINT, fsync_directory
-from odradek.log.files.handles import file_names
+from odradek.log.files.handles import file_names, pread_fully
 from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, offset_file, offset_of, segment_bases
 from odradek.log.files.salvage import salvage_tail
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
@@ -33,6 +33,8 @@ from odradek.log.partition._segment_check import Expected, SegmentCheck
 from odradek.log.partition.leader_epoch import LeaderEpochCache
 from odradek.log.partition.local_log import LogEnvironment, open_segment
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER, HEADER_SIZE, LOG_OVERHEAD
+from odradek.log.records.checksum import crc32c
 
 logger = logging.getLogger("log.management.loader")
 
@@ -83,7 +85,7 @@ class LoadChecks:
         self._apply(segment, self._check(segment, end_offset, seal))
 
     def check_last(self, segment: LogSegment, recovery_point: int, names: Collection[str]) -> bool:
-        """Returns whether its end was cut; damage before that closes the segment and stays."""
+        """Returns whether its end was cut. Other damage closes the segment and stays, also in a flushed last batch."""
         base, end = segment.base_offset, None
         with suppress(CorruptRecordError, CorruptIndexError):
             end = segment.read_next_offset()
@@ -102,7 +104,8 @@ class LoadChecks:
                 check = bounded
         size, end = check.intact[-1][0].stop if check.intact else 0, _end_of(check)
         unread = [page for page in check.unreadable.get(LOG_SUFFIX, ()) if (page + 1) * PAGE_BYTES > size]
-        is_cut = size < segment.size and not (unread and end < recovery_point)
+        is_damage = end < recovery_point and (bool(unread) or self._ends_with_whole_batch(segment, size))
+        is_cut = size < segment.size and not is_damage
         if is_cut:
             if len(unread) > _CUT_PAGES:
                 raise OSError(errno.EIO, f"{len(unread)} pages at the end cannot be read", segment.path)
@@ -110,8 +113,8 @@ class LoadChecks:
             salvage_tail(segment.records, size)
             segment.records.truncate(size)
             segment.records.flush()
-        elif unread:
-            end = max(end, recovery_point)
+        elif is_damage:
+            end = recovery_point
         check = self._check(segment, end, has_changed_aborts=not self._has_sealed_aborts(segment))
         if check.damage:  # before the indexes: once they lead past the damage, no later start would notice it
             self._segments.add(open_segment(self._directory, end, self._config, self._env, create=True))
@@ -142,6 +145,16 @@ class LoadChecks:
         found = [each for base, damage in self._found.items() if log.local.segments.get(base) for each in damage]
         if found or self._recorded:
             change_damage(log, lambda _: found, announces=False)
+
+    def _ends_with_whole_batch(self, segment: LogSegment, position: int) -> bool:
+        """Whether its length or its checksum shows that the invalid rest of the file is one batch, with all bytes."""
+        size = segment.size - position
+        if not HEADER_SIZE <= size <= self._config.max_message_bytes:
+            return False
+        file = segment.records.open()
+        data = pread_fully(file.fd, size, position)
+        _, length, _, _, checksum, *_ = HEADER.unpack_from(data)
+        return length == size - LOG_OVERHEAD or checksum == crc32c(data[ATTRIBUTES_OFFSET:])
 
     def _has_sound_files(self, segment: LogSegment, end_offset: int | None, names: Collection[str]) -> bool:
         base = segment.base_offset

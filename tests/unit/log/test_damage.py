@@ -153,21 +153,47 @@ def test_a_damaged_active_segment_is_closed(log):
     assert log.active_segment.base_offset == end
 
 
-@pytest.mark.parametrize("is_checkpointed", [True, False])
-def test_a_changed_offset_of_the_last_batch_does_not_become_the_log_end(harness, is_checkpointed):
+def _stopped_with_three_batches(harness):
+    """Returns the file, its content and the positions of the second and third batch."""
     log = _open(harness)
     for value in (b"first", b"second", b"third"):
         _put(log, (b"k", value))
-    path, second, third = log.active_segment.path, *map(log.active_segment.position_of, (1, 2))
+    path, second, third = Path(log.active_segment.path), *map(log.active_segment.position_of, (1, 2))
     harness.stop(log)
-    data = bytearray(Path(path).read_bytes())
+    return path, bytearray(path.read_bytes()), second, third
+
+
+def test_a_changed_offset_of_the_last_batch_does_not_become_the_log_end(harness):
+    path, data, second, third = _stopped_with_three_batches(harness)
     data[third + 1] ^= 0x04
-    if not is_checkpointed:  # alone, it could be a segment of an old broker, which is split
-        data[second - 1] ^= 0x01
-    Path(path).write_bytes(data)
-    log = _open(harness, recovery_point=3 if is_checkpointed else 0)
+    data[second - 1] ^= 0x01  # alone, the other change could be a segment of an old broker, which is split
+    path.write_bytes(data)
+    log = _open(harness, recovery_point=0)
     assert (log.log_end_offset, log.is_shortened) == (2, True)
     assert next(harness.partition_dir.glob("*.salvaged")).read_bytes() == data[third:]
+
+
+@pytest.mark.parametrize(
+    ("at", "bit"),
+    [(0, 0x80), (1, 0x04), (7, 0x02), (7, 0x04), (8, 0x80), (10, 0x01), (11, 0x01), (26, 0x01)],
+)
+def test_a_flushed_last_batch_with_a_changed_header_is_damage_and_keeps_its_offsets(harness, at, bit):
+    path, data, _, third = _stopped_with_three_batches(harness)
+    data[third + at] ^= bit
+    path.write_bytes(data)
+    for _ in range(2):
+        log = _open(harness, recovery_point=3)
+        assert (log.log_end_offset, log.is_shortened, damaged_offsets(log)) == (3, False, [2])
+        assert path.read_bytes() == data
+        harness.stop(log)
+
+
+def test_a_flushed_last_batch_without_its_end_is_cut(harness):
+    path, data, _, third = _stopped_with_three_batches(harness)
+    path.write_bytes(data[:-1])
+    log = _open(harness, recovery_point=3)
+    assert (log.log_end_offset, log.is_shortened, damaged_offsets(log)) == (2, True, [])
+    assert path.read_bytes() == data[:third]
 
 
 def harm(segment, how):
