@@ -75,8 +75,7 @@ class Joining:
             if request.member_id in group.pending_members:
                 self._rebalancer.drop_pending(group, request.member_id)
             if group_member is not None:
-                group.remove(request.member_id)
-                self._rebalancer.end_session(group, group_member)
+                self._rebalancer.drop_member(group, group_member)
             callback(JoinResult(ErrorCode.GROUP_MAX_SIZE_REACHED))
         elif group.is_in(GroupState.DEAD):
             callback(JoinResult(ErrorCode.COORDINATOR_NOT_AVAILABLE, request.member_id))

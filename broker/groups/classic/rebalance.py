@@ -152,8 +152,7 @@ class Rebalancer:
             for member in group.not_yet_rejoined():
                 if not member.is_static:
                     logger.info("member %s of group %s did not rejoin", member.member_id, group.group_id)
-                    group.remove(member.member_id)
-                    self.end_session(group, member)
+                    self.drop_member(group, member)
             if not group.members:
                 self.fire(group, Event.NOBODY_LEFT)
             elif group.elect_joined_leader():
@@ -195,12 +194,10 @@ class Rebalancer:
         with group.lock:
             if self.is_sync_over(group, generation_id):
                 return
-            late = [group.members[member_id] for member_id in sorted(group.pending_sync)]
-            for member in late:
-                group.remove(member.member_id)
-                self.end_session(group, member)
-            names = ", ".join(member.member_id for member in late)
-            self.rebalance(group, f"no SyncGroup from {names}")
+            late = sorted(group.pending_sync)
+            for member_id in late:
+                self.drop_member(group, group.members[member_id])
+            self.rebalance(group, f"no SyncGroup from {', '.join(late)}")
 
     def _hand_out(self, group: ClassicGroup, occasion: Occasion) -> None:
         for member in group:

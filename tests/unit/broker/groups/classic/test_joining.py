@@ -151,3 +151,19 @@ def test_a_tied_vote_does_not_depend_on_the_order_of_the_members(names):
     answers = [coordinator.join(protocols=tuple((name, b"") for name in order)) for order in (names, names[::-1])]
     coordinator.advance(5, 1)
     assert answers[0].value.protocol_name == "sticky"
+
+
+@pytest.mark.parametrize("end_write", ["acknowledge", "time_out"])
+def test_a_replacement_that_misses_the_sync_deadline_is_answered_and_delays_no_rebalance(coordinator, end_write):
+    options = {"session_timeout_ms": 300_000, "rebalance_timeout_ms": 20_000}
+    leader = coordinator.join(**options)
+    coordinator.join(group_instance_id="i1", **options)
+    coordinator.advance(5, 1)
+    assert coordinator.sync(leader.value).value.error is E.NONE
+    coordinator.advance(19_000, 1_000)
+    coordinator.log.hold()
+    back = coordinator.join(group_instance_id="i1", **options)
+    coordinator.advance(1_100)
+    getattr(coordinator.log, end_write)()
+    assert coordinator.join(leader.value.member_id, **options).value.generation_id == leader.value.generation_id + 1
+    assert back.value.error is E.UNKNOWN_MEMBER_ID
