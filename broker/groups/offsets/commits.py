@@ -60,8 +60,7 @@ class OffsetCommits:
         """The groups are another coordinator's."""
         gone = {group.group_id for group in groups}
         with self._lock:
-            for open_groups in self._open.values():
-                open_groups.difference_update(gone)
+            self._open = {producer: left for producer, ids in self._open.items() if (left := ids - gone)}
 
     # --- committing ---
 

@@ -102,3 +102,10 @@ def test_with_kafka4_a_members_transaction_creates_no_group(has_kafka4, error, s
     coordinator = Store(has_kafka4).running
     assert coordinator.commit({"t-0": 1}, Committer("g", "m", None, 1), PRODUCER).value == {partition("t-0"): error}
     assert coordinator.state() == state
+
+
+def test_an_unload_leaves_nothing_of_open_transactions(coordinator):
+    coordinator.commit({"t-0": 5}, producer=PRODUCER)
+    assert coordinator.core._commits._open == {PRODUCER.producer_id: {"g"}}
+    coordinator.resign()
+    assert not coordinator.core._commits._open
