@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from typing import NamedTuple
+from copy import copy
 
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.classic.member import Member
 from odradek.broker.groups.classic.rebalance import Rebalancer
-from odradek.broker.groups.classic.requests import JoinCallback, JoinRequest, JoinResult, Protocols
+from odradek.broker.groups.classic.requests import JoinCallback, JoinRequest, JoinResult
 from odradek.broker.groups.classic.states import Event, GroupState
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
@@ -20,18 +20,6 @@ from odradek.broker.groups.records.writer import GroupWriter
 from odradek.network.protocol.errors import ErrorCode
 
 logger = logging.getLogger("broker.groups.classic.joining")
-
-
-class _Replacement(NamedTuple):
-    """A static member under a new id, and what it was before: to be undone if that is not stored."""
-
-    instance_id: str
-    member: Member
-    old_id: str
-    old_leader: str
-    protocols: Protocols
-    rebalance_timeout_ms: int
-    session_timeout_ms: int
 
 
 class Joining:
@@ -121,22 +109,16 @@ class Joining:
             self._add_and_rebalance(group, request, new_id, callback)
 
     def _join_known(self, group: ClassicGroup, member: Member, request: JoinRequest, callback: JoinCallback) -> None:
-        same = member.protocols == request.protocols
-        if group.is_in(GroupState.PREPARING_REBALANCE):
-            self._update_and_rebalance(group, member, request, callback)
-        elif group.is_in(GroupState.COMPLETING_REBALANCE):
-            if same:
-                # The answer was lost: give it again.
-                callback(self._rebalancer.join_result(group, member))
-            else:
-                self._update_and_rebalance(group, member, request, callback)
-        elif group.is_in(GroupState.STABLE):
-            if same and not group.is_leader(member.member_id):
-                callback(self._rebalancer.join_result(group, member))
-            else:
-                self._update_and_rebalance(group, member, request, callback)
+        # A leader that joins a stable group again may have seen new metadata.
+        is_settled = group.is_in(GroupState.COMPLETING_REBALANCE) or (
+            group.is_in(GroupState.STABLE) and not group.is_leader(member.member_id)
+        )
+        if is_settled and member.protocols == request.protocols:
+            # The answer was lost: give it again.
+            callback(self._rebalancer.join_result(group, member))
         else:
-            callback(JoinResult(ErrorCode.UNKNOWN_MEMBER_ID, request.member_id))
+            self._update(group, member, request, callback)
+            self._rebalancer.rebalance(group, f"member {member.member_id} rejoined: {request.reason or 'not provided'}")
 
     def _add_and_rebalance(
         self, group: ClassicGroup, request: JoinRequest, member_id: str, callback: JoinCallback
@@ -159,12 +141,6 @@ class Joining:
         self._rebalancer.start_new_member_session(group, member)
         self._rebalancer.rebalance(group, f"member {member_id} joined: {request.reason or 'not provided'}")
 
-    def _update_and_rebalance(
-        self, group: ClassicGroup, member: Member, request: JoinRequest, callback: JoinCallback
-    ) -> None:
-        self._update(group, member, request, callback)
-        self._rebalancer.rebalance(group, f"member {member.member_id} rejoined: {request.reason or 'not provided'}")
-
     @staticmethod
     def _update(group: ClassicGroup, member: Member, request: JoinRequest, callback: JoinCallback) -> None:
         group.update_member(
@@ -181,9 +157,7 @@ class Joining:
         callback: JoinCallback,
     ) -> None:
         """A static member is back under a new id; where its protocols elect the same, nobody else notices (KIP-345)."""
-        before = group.members[old_id]
-        old = (before.protocols, before.rebalance_timeout_ms, before.session_timeout_ms)
-        replacement = _Replacement(instance_id, before, old_id, group.leader_id or "", *old)
+        before, old_leader = copy(group.members[old_id]), group.leader_id or ""
         member = group.replace_static_member(instance_id, old_id, new_id)
         logger.info("static member %s of group %s: %s replaces %s", instance_id, group.group_id, new_id, old_id)
         self._update(group, member, request, callback)
@@ -198,32 +172,30 @@ class Joining:
             def stored(error: ErrorCode) -> None:
                 with group.lock:
                     if error is not ErrorCode.NONE:
-                        self._undo_replacement(group, replacement, error)
+                        self._undo_replacement(group, member, before, old_leader, error)
                     else:
-                        self._answer_replacement(group, replacement, request.skips_assignment)
+                        self._answer_replacement(group, member, old_leader, request.skips_assignment)
 
             self._writer.store_group(group, group.current_assignment(), stored)
 
-    def _answer_replacement(self, group: ClassicGroup, replaced: _Replacement, skips_assignment: bool) -> None:
-        member = replaced.member
+    def _answer_replacement(self, group: ClassicGroup, member: Member, old_leader: str, skips_assignment: bool) -> None:
         result = self._rebalancer.join_result(group, member)
         if skips_assignment:
             result = result._replace(skip_assignment=group.is_leader(member.member_id))
         else:
             # Older clients would assign if they saw themselves as leader: show the leader of before (KIP-814).
-            result = result._replace(leader_id=replaced.old_leader, members=())
+            result = result._replace(leader_id=old_leader, members=())
         group.answer_join(member, result)
 
-    def _undo_replacement(self, group: ClassicGroup, replaced: _Replacement, error: ErrorCode) -> None:
-        member = replaced.member
+    def _undo_replacement(
+        self, group: ClassicGroup, member: Member, before: Member, old_leader: str, error: ErrorCode
+    ) -> None:
+        """`before` is a copy of the member under its old id."""
         callback = member.join_callback
         if group.members.get(member.member_id) is not member or callback is None:
             return
-        group.update_member(
-            member, replaced.protocols, replaced.rebalance_timeout_ms, replaced.session_timeout_ms, None
-        )
-        group.replace_static_member(replaced.instance_id, member.member_id, replaced.old_id)
+        assert member.group_instance_id is not None
+        group.update_member(member, before.protocols, before.rebalance_timeout_ms, before.session_timeout_ms, None)
+        group.replace_static_member(member.group_instance_id, member.member_id, before.member_id)
         self._rebalancer.restart_session(group, member)
-        callback(
-            JoinResult(error, "", group.generation_id, group.protocol_type, group.protocol_name, replaced.old_leader)
-        )
+        callback(JoinResult(error, "", group.generation_id, group.protocol_type, group.protocol_name, old_leader))

@@ -300,16 +300,13 @@ class Rebalancer:
     def expire_session(self, group: ClassicGroup, operation: DelayedHeartbeat) -> None:
         """A session's time is up; a member that waits for an answer of ours counts as alive."""
         with group.lock:
-            if group.is_in(GroupState.DEAD):
+            if self.is_session_over(group, operation):
                 return
             if operation.is_pending:
-                if operation.member_id in group.pending_members:
-                    logger.info("pending member %s of group %s has expired", operation.member_id, group.group_id)
-                    self.remove_pending(group, operation.member_id)
+                logger.info("pending member %s of group %s has expired", operation.member_id, group.group_id)
+                self.remove_pending(group, operation.member_id)
                 return
-            member = group.members.get(operation.member_id)
-            if member is None or member.heartbeat is not operation:
-                return
+            member = group.members[operation.member_id]
             member.heartbeat = None
             if member.extended_to_ms is not None and (left_ms := member.extended_to_ms - group.monotonic_ms()) > 0:
                 self._watch(group, member, left_ms)
