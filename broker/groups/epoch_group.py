@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from typing import TypeVar
 
-from odradek.broker.groups.base import Group
-from odradek.broker.groups.consumer.assignors.spec import Partitions
+from odradek.broker.groups.base import Group, GroupOverview
+from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Partitions
+from odradek.broker.groups.consumer.model import NOTHING_YET, CurrentAssignment
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.purgatory import DelayedOperation
 
+T = TypeVar("T")
 Done = Callable[[ErrorCode], None]
 
 
@@ -34,6 +37,7 @@ class EpochGroup(Group):
         self.epoch = 0
         self.target_epoch = 0
         self.targets: dict[str, Partitions] = {}
+        self.assignments: dict[str, CurrentAssignment] = {}
         # Not stored: when this coordinator last assigned, on the monotonic clock, and whether it is about to.
         self.assigned_ms: int | None = None
         self.is_assignment_scheduled = False
@@ -44,9 +48,21 @@ class EpochGroup(Group):
         self.pending: PendingWrite | None = None
         self._is_dead = False
 
+    def current(self, member_id: str) -> CurrentAssignment:
+        """What a member has; nothing before its first answer."""
+        return self.assignments.get(member_id, NOTHING_YET)
+
+    def target(self, member_id: str) -> Partitions:
+        """What a member should have."""
+        return self.targets.get(member_id, NO_PARTITIONS)
+
     @property
     def is_dead(self) -> bool:
         return self._is_dead
+
+    @property
+    def is_empty(self) -> bool:
+        return not self._is_dead and not self.members
 
     @property
     def weight(self) -> int:
@@ -55,3 +71,20 @@ class EpochGroup(Group):
 
     def die(self) -> None:
         self._is_dead = True
+
+    def overview(self) -> GroupOverview:
+        return GroupOverview(self.group_id, self.type.value, self.state_name, self.type.value)
+
+    def __repr__(self) -> str:
+        name = type(self).__name__
+        return f"{name}({self.group_id!r}, {self.state_name}, epoch={self.epoch}, members={len(self.members)})"
+
+
+def _put(entries: dict[str, T], key: str, value: T | None) -> T | None:
+    """Set an entry, or with None remove it; returns what was there."""
+    before = entries.get(key)
+    if value is None:
+        entries.pop(key, None)
+    else:
+        entries[key] = value
+    return before

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 
-from odradek.broker.groups.base import Group, GroupBase, GroupOverview, GroupType
-from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Partitions, TopicIdPartition
+from odradek.broker.groups.base import Group, GroupBase, GroupType
+from odradek.broker.groups.consumer.assignors.spec import Partitions, TopicIdPartition
 from odradek.broker.groups.consumer.model import (
-    NOTHING_YET,
     CurrentAssignment,
     MemberState,
     ResolvedRegex,
@@ -17,7 +16,7 @@ from odradek.broker.groups.consumer.model import (
 )
 from odradek.broker.groups.consumer.states import ConsumerGroupState
 from odradek.broker.groups.epoch_group import Done as Done
-from odradek.broker.groups.epoch_group import EpochGroup
+from odradek.broker.groups.epoch_group import EpochGroup, _put
 from odradek.broker.groups.epoch_group import PendingWrite as PendingWrite
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import commit_timestamp
@@ -47,7 +46,6 @@ class ConsumerGroup(GroupBase, EpochGroup):
         # Not stored: the version of the ACLs that the regexes were matched under, and when they are due again.
         self.seen_acls = 0
         self.regex_refresh_ms = 0
-        self._current: dict[str, CurrentAssignment] = {}
         self._subscribers: Counter[str] = Counter()
         self._regex_users: Counter[str] = Counter()
         self._votes: Counter[str] = Counter()
@@ -60,7 +58,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
 
     def put_member(self, member_id: str, subscription: Subscription | None) -> Subscription | None:
         """Set (or with None remove) who a member is; returns what was there."""
-        before = self.members.get(member_id)
+        before = _put(self.members, member_id, subscription)
         if before is not None:
             _uncount(self._subscribers, before.topics)
             _uncount(self._regex_users, [before.regex] if before.regex else ())
@@ -68,9 +66,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
             if before.instance_id is not None and self.static_members.get(before.instance_id) == member_id:
                 del self.static_members[before.instance_id]
         if subscription is None:
-            self.members.pop(member_id, None)
             return before
-        self.members[member_id] = subscription
         self._subscribers.update(subscription.topics)
         if subscription.regex:
             self._regex_users[subscription.regex] += 1
@@ -82,42 +78,28 @@ class ConsumerGroup(GroupBase, EpochGroup):
 
     def put_current(self, member_id: str, current: CurrentAssignment | None) -> CurrentAssignment | None:
         """Set what a member has; returns what was there."""
-        before = self._current.get(member_id)
+        before = _put(self.assignments, member_id, current)
         for partition in before.held if before is not None else ():
             if self.owners.get(partition) == member_id:
                 del self.owners[partition]
-        if current is None:
-            self._current.pop(member_id, None)
-        else:
-            self._current[member_id] = current
-            for partition in current.held:
-                self.owners[partition] = member_id
+        for partition in current.held if current is not None else ():
+            self.owners[partition] = member_id
         return before
 
     def put_target(self, member_id: str, target: Partitions | None) -> Partitions | None:
         """Set what a member should have; returns what was there."""
-        before = self.targets.get(member_id)
-        if target is None:
-            self.targets.pop(member_id, None)
-        else:
-            self.targets[member_id] = target
-        return before
+        return _put(self.targets, member_id, target)
 
     def put_regex(self, regex: str, resolved: ResolvedRegex | None) -> ResolvedRegex | None:
         """Set the topics of a regular expression; returns what was there."""
-        before = self.regexes.get(regex)
-        if resolved is None:
-            self.regexes.pop(regex, None)
-        else:
-            self.regexes[regex] = resolved
-        return before
+        return _put(self.regexes, regex, resolved)
 
     def record_keys(self) -> list[bytes]:
         group_id = self.group_id
         if not self.epoch:
             return [keys.classic_group(group_id)] if self.classic_record_stands else []
         return [
-            *(keys.current(group_id, member_id) for member_id in self._current),
+            *(keys.current(group_id, member_id) for member_id in self.assignments),
             *(keys.target(group_id, member_id) for member_id in self.targets),
             keys.target_epoch(group_id),
             *(keys.member(group_id, member_id) for member_id in self.members),
@@ -130,18 +112,10 @@ class ConsumerGroup(GroupBase, EpochGroup):
         """Drop what is known of ids that are not members: remains of members whose tombstones are incomplete."""
         for member_id in self.targets.keys() - self.members.keys():
             self.put_target(member_id, None)
-        for member_id in self._current.keys() - self.members.keys():
+        for member_id in self.assignments.keys() - self.members.keys():
             self.put_current(member_id, None)
 
     # --- what follows from it ---
-
-    def current(self, member_id: str) -> CurrentAssignment:
-        """What a member has; nothing before its first answer."""
-        return self._current.get(member_id, NOTHING_YET)
-
-    def target(self, member_id: str) -> Partitions:
-        """What a member should have."""
-        return self.targets.get(member_id, NO_PARTITIONS)
 
     def is_free(self, partition: TopicIdPartition) -> bool:
         """Whether nobody holds the partition."""
@@ -205,18 +179,11 @@ class ConsumerGroup(GroupBase, EpochGroup):
         return ConsumerGroupState.RECONCILING
 
     @property
-    def is_empty(self) -> bool:
-        return not self._is_dead and not self.members
-
-    @property
     def state_name(self) -> str:
         return self.state.value
 
     def supersede(self, older: Group) -> None:
         self.classic_record_stands |= older.type is GroupType.CLASSIC
-
-    def overview(self) -> GroupOverview:
-        return GroupOverview(self.group_id, self.type.value, self.state_name, self.type.value)
 
     # --- offsets ---
 
@@ -283,9 +250,6 @@ class ConsumerGroup(GroupBase, EpochGroup):
     def expired_offsets(self, now_ms: int, retention_ms: int) -> list[TopicPartition]:
         """Offsets age from their commit, and go unless a member reads the topic."""
         return self.offsets.expired(now_ms, retention_ms, commit_timestamp, self.is_subscribed_to)
-
-    def __repr__(self) -> str:
-        return f"ConsumerGroup({self.group_id!r}, {self.state.value}, epoch={self.epoch}, members={len(self.members)})"
 
 
 def _uncount(counter: Counter[str], names: frozenset[str] | list[str] | tuple[()]) -> None:

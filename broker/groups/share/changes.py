@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from odradek.broker.groups.consumer.assignors.spec import Partitions
 from odradek.broker.groups.consumer.model import CurrentAssignment, by_topic, from_topics
+from odradek.broker.groups.epoch_group import _put
 from odradek.broker.groups.records import keys
 from odradek.broker.groups.records.writer import Entry
 from odradek.broker.groups.share.group import ShareGroup, ShareMember
@@ -24,7 +24,6 @@ from odradek.network.protocol.messages.share_group_target_assignment_metadata_va
 
 VALUE_VERSION = 0
 
-T = TypeVar("T")
 Change = GroupChange[ShareGroup]
 
 
@@ -169,15 +168,6 @@ class SetLedger:
 def decode(version: int, member_id: str, value: bytes) -> Change:
     """The change of a stored record, by the version of its key. Raises ProtocolError."""
     return _DECODERS[version](member_id, value)
-
-
-def _put(by_member: dict[str, T], member_id: str, value: T | None) -> T | None:
-    before = by_member.get(member_id)
-    if value is None:
-        by_member.pop(member_id, None)
-    else:
-        by_member[member_id] = value
-    return before
 
 
 def _stored(topics: Topics) -> list[ledger_value.TopicPartitionsInfo]:

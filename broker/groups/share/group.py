@@ -10,10 +10,8 @@ from collections.abc import Callable
 from enum import Enum
 from typing import NamedTuple
 
-from odradek.broker.groups.base import Group, GroupOverview, GroupType
-from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Partitions
+from odradek.broker.groups.base import Group, GroupType
 from odradek.broker.groups.consumer.metadata import ClusterTopics, metadata_of
-from odradek.broker.groups.consumer.model import NOTHING_YET, CurrentAssignment
 from odradek.broker.groups.epoch_group import EpochGroup
 from odradek.broker.groups.records import keys
 from odradek.broker.groups.share.ledger import Ledger, TopicEntry, Topics
@@ -54,7 +52,6 @@ class ShareGroup(EpochGroup):
         self.metadata_hash = 0
         self.target_timestamp = 0
         self.members: dict[str, ShareMember] = {}
-        self.assignments: dict[str, CurrentAssignment] = {}
         self.ledger = Ledger()
         # Not stored: the running job on the state of its partitions and those that wait, and whether upkeep is due.
         self.jobs: deque[Callable[[], None]] = deque()
@@ -63,14 +60,6 @@ class ShareGroup(EpochGroup):
     @classmethod
     def make(cls, group_id: str, clock: Clock, successor_of: Group | None = None) -> ShareGroup:
         return cls(group_id)
-
-    def current(self, member_id: str) -> CurrentAssignment:
-        """What a member has; nothing before its first answer."""
-        return self.assignments.get(member_id, NOTHING_YET)
-
-    def target(self, member_id: str) -> Partitions:
-        """What a member should have."""
-        return self.targets.get(member_id, NO_PARTITIONS)
 
     @property
     def weight(self) -> int:
@@ -102,15 +91,5 @@ class ShareGroup(EpochGroup):
         return ShareGroupState.STABLE if self.members else ShareGroupState.EMPTY
 
     @property
-    def is_empty(self) -> bool:
-        return self.state is ShareGroupState.EMPTY
-
-    @property
     def state_name(self) -> str:
         return self.state.value
-
-    def overview(self) -> GroupOverview:
-        return GroupOverview(self.group_id, self.type.value, self.state_name, self.type.value)
-
-    def __repr__(self) -> str:
-        return f"ShareGroup({self.group_id!r}, {self.state_name}, epoch={self.epoch}, members={len(self.members)})"
