@@ -33,6 +33,7 @@ from odradek.broker.groups.consumer.config import MigrationPolicy
 from odradek.broker.groups.consumer.coordinator import ConsumerGroupCoordinator
 from odradek.broker.groups.consumer.embedded import EmbeddedSubscription, decode_subscription, encode_assignment
 from odradek.broker.groups.consumer.group import ConsumerGroup
+from odradek.broker.groups.consumer.membership import _require_sender
 from odradek.broker.groups.consumer.model import ClassicProtocols, MemberState, Subscription
 from odradek.broker.groups.consumer.update import Update
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
@@ -212,9 +213,7 @@ class ClassicMembers:
     def _require_member(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
         if group.is_dead:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        if instance_id is not None:
-            membership.require_static(group, member_id, instance_id)
-        membership.require_member(group, member_id)
+        _require_sender(group, member_id, instance_id)
 
     def _require(
         self, group: ConsumerGroup, member_id: str, instance_id: str | None, generation_id: int

@@ -20,6 +20,7 @@ from odradek.broker.groups.consumer.changes import SetCurrent, SetMember, SetTar
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.groups.consumer.describe import ConsumerGroupDescription, describe
 from odradek.broker.groups.consumer.group import ConsumerGroup, Done
+from odradek.broker.groups.consumer.membership import _require_sender
 from odradek.broker.groups.consumer.metadata import TopicsView
 from odradek.broker.groups.consumer.model import (
     STATIC_LEAVE_EPOCH,
@@ -177,10 +178,7 @@ class ConsumerGroupCoordinator:
             if replaced is not None:
                 self.timers.end(group, replaced)
         else:
-            if request.instance_id is None:
-                membership.require_member(group, member_id)
-            else:
-                membership.require_static(group, member_id, request.instance_id)
+            _require_sender(group, member_id, request.instance_id)
             membership.check_epoch(group.current(member_id), request.epoch, request.owned)
         return group.current(member_id)
 
@@ -270,10 +268,7 @@ class ConsumerGroupCoordinator:
 
     def _leave(self, group: ConsumerGroup, request: HeartbeatRequest, callback: HeartbeatCallback) -> None:
         member_id = request.member_id
-        if request.instance_id is None:
-            membership.require_member(group, member_id)
-        else:
-            membership.require_static(group, member_id, request.instance_id)
+        _require_sender(group, member_id, request.instance_id)
         result = _answer(callback, HeartbeatResult(ErrorCode.NONE, member_id, request.epoch))
         if request.epoch == STATIC_LEAVE_EPOCH:
             self._leave_for_a_while(group, member_id, result)
@@ -325,20 +320,16 @@ class ConsumerGroupCoordinator:
         self.timers.start_session(group, member_id, timeout_ms, self._on_session_over)
 
     def _on_session_over(self, group: ConsumerGroup, member_id: str) -> None:
-        if member_id in group.members:
-            self._fence(group, member_id, "missed its heartbeats")
+        self._fence(group, member_id, "missed its heartbeats")
 
     def start_deadline(self, group: ConsumerGroup, member_id: str, failure: str) -> None:
         """The member is removed unless the deadline ends before its rebalance timeout; `failure` is for the log."""
-
-        def over(group: ConsumerGroup, member_id: str) -> None:
-            if member_id in group.members:
-                self._fence(group, member_id, failure)
-
-        self.timers.start_deadline(group, member_id, group.members[member_id].rebalance_timeout_ms, over)
+        timeout_ms = group.members[member_id].rebalance_timeout_ms
+        self.timers.start_deadline(group, member_id, timeout_ms, partial(self._fence, reason=failure))
 
     def _fence(self, group: ConsumerGroup, member_id: str, reason: str) -> None:
-        self.remove(group, [member_id], reason, lambda _: None)
+        if member_id in group.members:
+            self.remove(group, [member_id], reason, lambda _: None)
 
     def _watch_all(self, group: ConsumerGroup) -> None:
         """Start the timers that members should have and have not."""

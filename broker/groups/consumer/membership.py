@@ -50,6 +50,14 @@ def require_member(group: ConsumerGroup, member_id: str) -> None:
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"member {member_id} is not in group {group.group_id}")
 
 
+def _require_sender(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
+    """`require_static` for a request that names an instance, else `require_member`."""
+    if instance_id is None:
+        require_member(group, member_id)
+    else:
+        require_static(group, member_id, instance_id)
+
+
 def enter(
     group: ConsumerGroup, update: Update, member_id: str, instance_id: str | None, owned: Partitions | None
 ) -> str | None:
@@ -58,9 +66,7 @@ def enter(
     Returns the member id that was replaced. Raises UNRELEASED_INSTANCE_ID while the instance's member has not left,
     unless that is a classic member: those close without leaving. `owned` does not matter: whoever joins owns nothing.
     """
-    if instance_id is None:
-        return None
-    known = group.static_members.get(instance_id)
+    known = None if instance_id is None else group.static_members.get(instance_id)
     if known is None:
         return None
     if group.members[known].classic is None and group.current(known).epoch != STATIC_LEAVE_EPOCH:
