@@ -180,15 +180,9 @@ class Migration:
         assignment = classic.current_assignment()
         entries: list[Entry] = [(key, None) for key in group.record_keys()]
         entries.append(self._writer.group_entry(classic, assignment))
-        is_appending, is_refused = True, False
-
-        def written(error: ErrorCode) -> None:
-            nonlocal is_refused
-            is_refused = is_appending and error is not ErrorCode.NONE
-
-        self._writer.write_records(group.group_id, entries, written)
-        is_appending = False
-        if is_refused:
+        at_once: list[ErrorCode] = []
+        self._writer.write_records(group.group_id, entries, at_once.append)
+        if any(at_once):
             return
         group.is_replaced = True
         group.die()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from odradek.broker.groups.consumer.metadata import TopicsView
 from odradek.broker.groups.share.changes import SetEpoch, SetTargetEpoch, ShareUpdate
@@ -22,6 +22,8 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
 
 logger = logging.getLogger("broker.groups.share.admin")
+
+K = TypeVar("K")
 
 
 class ShareOffset(NamedTuple):
@@ -125,15 +127,8 @@ class ShareGroupAdmin:
             update.make(SetTargetEpoch(group.epoch, 0))
             self._jobs.initialize(update, _topics_of(accepted), lambda key: offsets[accepted[key]], finish)
 
-        def altered(outcome: Outcome) -> None:
-            if isinstance(outcome, ApiError):
-                on_done(outcome)
-                return
-            # The partitions of a topic are entered into the ledger together, so they fail together.
-            errors = {key.topic_id: error for key, error in outcome.items()}
-            on_done(refused | {each: errors[key.topic_id] for key, each in accepted.items() if key.topic_id in errors})
-
-        self._submit(group, alter, altered)
+        ids = {each: key.topic_id for key, each in accepted.items()}
+        self._submit(group, alter, lambda outcome: on_done(_failures(outcome, ids, refused)))
 
     def delete_offsets(
         self, group_id: str, names: Iterable[str], on_done: Callable[[Mapping[str, ApiError] | ApiError], None]
@@ -155,14 +150,7 @@ class ShareGroupAdmin:
                     refused[name] = ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, message)
             self._jobs.delete(group, topics, finish)
 
-        def deleted(outcome: Outcome) -> None:
-            if isinstance(outcome, ApiError):
-                on_done(outcome)
-                return
-            errors = {key.topic_id: error for key, error in outcome.items()}
-            on_done(refused | {name: errors[topic_id] for name, topic_id in ids.items() if topic_id in errors})
-
-        self._submit(group, delete, deleted)
+        self._submit(group, delete, lambda outcome: on_done(_failures(outcome, ids, refused)))
 
     def delete_group(self, group_id: str, on_done: Done) -> None:
         """Delete an empty group, after all its state. It stays if a member joins meanwhile."""
@@ -200,6 +188,16 @@ def _if_empty(group: ShareGroup, job: Callable[[Finish], None], finish: Finish) 
         finish(ApiError(ErrorCode.NON_EMPTY_GROUP))
     else:
         job(finish)
+
+
+def _failures(
+    outcome: Outcome, topic_ids: Mapping[K, bytes], refused: dict[K, ApiError]
+) -> dict[K, ApiError] | ApiError:
+    """The partitions of a topic are entered into the ledger together, so they fail together."""
+    if isinstance(outcome, ApiError):
+        return outcome
+    errors = {key.topic_id: error for key, error in outcome.items()}
+    return refused | {each: errors[topic_id] for each, topic_id in topic_ids.items() if topic_id in errors}
 
 
 def _topics_of(partitions: Mapping[ShareKey, TopicPartition]) -> Topics:
