@@ -12,6 +12,7 @@ from collections.abc import Callable, Container, Iterable
 from operator import itemgetter
 
 from odradek.broker.coordinator._stored_records import scans_of
+from odradek.broker.coordinator._tombstones import in_batches
 from odradek.broker.coordinator.append_errors import Caller, told
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, CoordinatorLog
 from odradek.broker.coordinator.ownership import Owned, Ownership
@@ -259,24 +260,8 @@ class TransactionStateManager:
                 metadata.prepare_dead()
             by_partition.setdefault(self.partition_of(metadata.transactional_id), []).append((epoch, metadata))
         for partition, ids in by_partition.items():
-            for chunk in self._chunks(partition, ids):
+            for chunk in in_batches(ids, _tombstone_size, self._log.max_batch_bytes(partition) - HEADER_SIZE):
                 self._append_tombstones(partition, chunk)
-
-    def _chunks(
-        self, partition: int, ids: list[tuple[int, TransactionMetadata]]
-    ) -> Iterable[list[tuple[int, TransactionMetadata]]]:
-        limit = self._log.max_batch_bytes(partition)
-        chunk: list[tuple[int, TransactionMetadata]] = []
-        size = HEADER_SIZE
-        for entry in ids:
-            cost = len(records.encode_key(entry[1].transactional_id)) + _TOMBSTONE_OVERHEAD
-            if chunk and size + cost > limit:
-                yield chunk
-                chunk, size = [], HEADER_SIZE
-            chunk.append(entry)
-            size += cost
-        if chunk:
-            yield chunk
 
     def _append_tombstones(self, partition: int, chunk: list[tuple[int, TransactionMetadata]]) -> None:
         def stored(error: ErrorCode) -> None:
@@ -297,6 +282,10 @@ class TransactionStateManager:
             owned = self._ownership.get(partition)
             if owned is not None and self.is_current(metadata.transactional_id, epoch, metadata):
                 del owned.loaded[metadata.transactional_id]
+
+
+def _tombstone_size(entry: tuple[int, TransactionMetadata]) -> int:
+    return len(records.encode_key(entry[1].transactional_id)) + _TOMBSTONE_OVERHEAD
 
 
 def _take(loaded: Ids, partition: int, record: tuple[bytes | None, bytes | None]) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from odradek.broker.config.kafka4 import never
+from odradek.broker.coordinator._tombstones import in_batches
 from odradek.broker.coordinator.append_errors import Caller, told
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog, VerifiedAppend, VerifyingLog, Write
 from odradek.broker.groups.classic.group import ClassicGroup
@@ -62,7 +63,7 @@ class GroupWriter:
                 logger.warning("the record of group %s was not stored: %s", group.group_id, error.name)
             on_done(told(Caller.CLASSIC_GROUP, error))
 
-        self._append(group.group_id, BatchBuilder(codec=self._codec), [self.group_entry(group, assignment)], done)
+        self._append(group.group_id, [self.group_entry(group, assignment)], done)
 
     def group_entry(self, group: ClassicGroup, assignment: Mapping[str, bytes]) -> Entry:
         """Key and value of a classic group."""
@@ -71,12 +72,7 @@ class GroupWriter:
 
     def write_records(self, group_id: str, entries: Iterable[Entry], on_done: Callable[[ErrorCode], None]) -> None:
         """Write records of a consumer group; `on_done` gets NONE or what the member is told."""
-        self._append(
-            group_id,
-            BatchBuilder(codec=self._codec),
-            entries,
-            lambda error, _: on_done(told(Caller.CONSUMER_GROUP, error)),
-        )
+        self._append(group_id, entries, lambda error, _: on_done(told(Caller.CONSUMER_GROUP, error)))
 
     def write_tombstones(self, group_id: str, gone: list[bytes]) -> None:
         """Delete records by their keys, in as many batches as `max.message.bytes` requires; nobody waits for it."""
@@ -86,16 +82,8 @@ class GroupWriter:
                 logger.warning("tombstones of group %s were not stored: %s", group_id, error.name)
 
         limit = self._log.max_batch_bytes(partition_for(group_id, self.partitions)) - _BATCH_OVERHEAD
-        batches: list[list[Entry]] = []
-        size = limit
-        for key in gone:
-            if size + len(key) + _RECORD_OVERHEAD > limit:
-                batches.append([])
-                size = 0
-            batches[-1].append((key, None))
-            size += len(key) + _RECORD_OVERHEAD
-        for entries in batches:
-            self._append(group_id, BatchBuilder(codec=self._codec), entries, done, required_acks=0)
+        for batch in in_batches(gone, lambda key: len(key) + _RECORD_OVERHEAD, limit):
+            self._append(group_id, [(key, None) for key in batch], done, required_acks=0)
 
     def is_replicated(self, group_id: str) -> bool:
         """Whether all of the group's partition is below its high watermark."""
@@ -123,23 +111,18 @@ class GroupWriter:
         append: VerifiedAppend | None = None,
     ) -> None:
         """Write offsets; `on_done` gets the append error and the offset of the batch."""
-        builder = BatchBuilder(codec=self._codec)
-        if producer is not None:
-            builder = BatchBuilder(
-                codec=self._codec,
-                producer_id=producer.producer_id,
-                producer_epoch=producer.epoch,
-                transactional=True,
-            )
         # The values of Kafka's own coordinator, which sets a sequence in batches of offsets only.
-        builder.base_sequence = 0
+        builder = BatchBuilder(codec=self._config.compression_codec, base_sequence=0)
+        if producer is not None:
+            builder.producer_id, builder.producer_epoch = producer.producer_id, producer.epoch
+            builder.transactional = True
         version = self._offset_version()
         entries: Iterable[Entry] = (
             (keys.offset(group_id, partition), values.offset_value(value, version))
             for partition, value in offsets.items()
         )
         transactional_id = None if producer is None else producer.transactional_id
-        self._append(group_id, builder, entries, on_done, transactional_id, append=append)
+        self._append(group_id, entries, on_done, builder, transactional_id, append=append)
 
     def write_offsets_together(self, writes: Sequence[OffsetsWrite], partition: int | None = None) -> None:
         """`write_offsets` outside a transaction, for groups that one partition of the offsets topic keeps."""
@@ -165,21 +148,19 @@ class GroupWriter:
     def _offset_version(self) -> int:
         return values.TOPIC_ID_VERSION if self._has_kafka4() else self._config.versions.offset
 
-    @property
-    def _codec(self) -> int:
-        return self._config.compression_codec
-
     def _append(
         self,
         group_id: str,
-        builder: BatchBuilder,
         entries: Iterable[Entry],
         on_done: Callable[[ErrorCode, int], None],
+        builder: BatchBuilder | None = None,
         transactional_id: str | None = None,
         required_acks: int | None = None,
         append: VerifiedAppend | None = None,
     ) -> None:
         now, partition = self._clock.wall_ms(), partition_for(group_id, self.partitions)
+        if builder is None:
+            builder = BatchBuilder(codec=self._config.compression_codec)
         for key, value in entries:
             builder.append(now, key, value)
         batch = builder.build()
