@@ -8,7 +8,6 @@ that the sessions of classic groups use, one a member, under the group's lock.
 from __future__ import annotations
 
 from collections.abc import Callable
-from enum import Enum
 from typing import Generic, TypeVar
 
 from odradek.broker.groups.epoch_group import EpochGroup
@@ -54,13 +53,6 @@ class MemberTimer(DelayedOperation, Generic[E]):
                 self._expired(self._group, self.member_id)
 
 
-class _Kind(Enum):
-    """What a timer is for; part of the key under which the purgatory watches it."""
-
-    SESSION = "session"
-    DEADLINE = "deadline"
-
-
 class MemberTimers:
     """Starts and cancels timers; all methods are called under the group's lock."""
 
@@ -69,33 +61,30 @@ class MemberTimers:
 
     def start_session(self, group: E, member_id: str, timeout_ms: int, expired: Expired[E]) -> None:
         """The member is alive now: (re)start its session."""
-        self._start(group, member_id, _Kind.SESSION, timeout_ms, expired)
+        self._start(group, member_id, group.sessions, timeout_ms, expired)
 
     def start_deadline(self, group: E, member_id: str, timeout_ms: int, expired: Expired[E]) -> None:
         """The member was told to do something."""
-        self._start(group, member_id, _Kind.DEADLINE, timeout_ms, expired)
+        self._start(group, member_id, group.deadlines, timeout_ms, expired)
 
     def end_deadline(self, group: EpochGroup, member_id: str) -> None:
         """The member did it."""
-        self._end(group, member_id, _Kind.DEADLINE)
+        self._end(group, member_id, group.deadlines)
 
     def end(self, group: EpochGroup, member_id: str) -> None:
         """The member is gone."""
-        self._end(group, member_id, _Kind.SESSION)
-        self._end(group, member_id, _Kind.DEADLINE)
+        self._end(group, member_id, group.sessions)
+        self._end(group, member_id, group.deadlines)
 
-    def _start(self, group: E, member_id: str, kind: _Kind, timeout_ms: int, expired: Expired[E]) -> None:
-        timers = _timers(group, kind)
+    def _start(
+        self, group: E, member_id: str, timers: dict[str, DelayedOperation], timeout_ms: int, expired: Expired[E]
+    ) -> None:
         running = timers.get(member_id)
         if running is not None and self._purgatory.restart(running, timeout_ms):
             return
         timer = timers[member_id] = MemberTimer(group, member_id, timers, timeout_ms, expired)
-        self._purgatory.try_complete_else_watch(timer, ((group.group_id, member_id, kind),))
+        self._purgatory.try_complete_else_watch(timer, ((group.group_id, member_id),))
 
-    def _end(self, group: EpochGroup, member_id: str, kind: _Kind) -> None:
-        if _timers(group, kind).pop(member_id, None) is not None:
-            self._purgatory.check_and_complete((group.group_id, member_id, kind))
-
-
-def _timers(group: EpochGroup, kind: _Kind) -> dict[str, DelayedOperation]:
-    return group.sessions if kind is _Kind.SESSION else group.deadlines
+    def _end(self, group: EpochGroup, member_id: str, timers: dict[str, DelayedOperation]) -> None:
+        if timers.pop(member_id, None) is not None:
+            self._purgatory.check_and_complete((group.group_id, member_id))
