@@ -154,7 +154,7 @@ class LoadChecks:
         file = segment.records.open()
         data = pread_fully(file.fd, size, position)
         _, length, _, _, checksum, *_ = HEADER.unpack_from(data)
-        return length == size - LOG_OVERHEAD or checksum == crc32c(data[ATTRIBUTES_OFFSET:])
+        return bool(length == size - LOG_OVERHEAD or checksum == crc32c(data[ATTRIBUTES_OFFSET:]))
 
     def _has_sound_files(self, segment: LogSegment, end_offset: int | None, names: Collection[str]) -> bool:
         base = segment.base_offset
