@@ -1,15 +1,16 @@
 """Reading OTLP metrics: the protobuf message `MetricsData` of opentelemetry-proto 1.x, as clients push it.
 
 What KIP-714 has clients send is read, gauges and sums, and histograms with bounds; other kinds are counted. Nothing is
-built for what is skipped, and the number of points is bounded, so a hostile message of a megabyte costs no more than
-its size.
+decoded of what is skipped, and the number of points is bounded, so the cost of a hostile message is linear in its
+size.
 """
 
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from typing import Any
 
 MAX_POINTS = 10_000
 """Of one message."""
@@ -27,8 +28,8 @@ _DELTA = 1  # AggregationTemporality
 _NO_VALUE = 1  # bit of DataPointFlags: a mark that the series has ended
 
 Attributes = tuple[tuple[str, str], ...]
-# Number, wire type, and the value; of a field with a length where it begins and ends.
-_Field = tuple[int, int, int, int]
+# Number, wire type, and the value: an int for a varint, otherwise the bytes.
+_Field = tuple[int, int, Any]
 
 
 class OtlpError(ValueError):
@@ -60,118 +61,94 @@ def decode(data: bytes) -> Metrics:
     """Raises `OtlpError`."""
     found = Metrics()
     try:
-        for number, wire, start, end in _fields(data, 0, len(data)):
-            if (number, wire) == (1, _BYTES):
-                _resource_metrics(data, start, end, found)
-    except (UnicodeDecodeError, struct.error, IndexError) as error:
+        for resource_metrics in _all(data, 1):
+            # Protobuf merges the occurrences of a message field, as if they were concatenated.
+            resource = b"".join(_all(resource_metrics, 1))
+            shared = tuple(_attributes(_all(resource, 1)))
+            for scope in _all(resource_metrics, 2):
+                for metric in _all(scope, 2):
+                    _metric(metric, shared, found)
+    except (UnicodeDecodeError, struct.error) as error:
         raise OtlpError(str(error)) from None
     return found
 
 
-def _resource_metrics(data: bytes, start: int, end: int, found: Metrics) -> None:
-    scopes = []
-    resource = bytearray()  # Protobuf merges the occurrences of a message field, as if they were concatenated
-    for number, wire, first, last in _fields(data, start, end):
-        if (number, wire) == (1, _BYTES):  # Resource
-            resource += data[first:last]
-        elif (number, wire) == (2, _BYTES):
-            scopes.append((first, last))
-    merged = bytes(resource)
-    shared = tuple(_attributes(merged, _all(merged, 0, len(merged), 1)))
-    for first, last in scopes:
-        for metric in _all(data, first, last, 2):
-            _metric(data, *metric, shared, found)
-
-
-def _metric(data: bytes, start: int, end: int, shared: Attributes, found: Metrics) -> None:
+def _metric(message: bytes, shared: Attributes, found: Metrics) -> None:
     name = ""
-    kind, content = 0, bytearray()
-    for number, wire, first, last in _fields(data, start, end):
+    kind, merged = 0, bytearray()
+    for number, wire, content in _fields(message):
         if wire != _BYTES:
             continue
         if number == 1:
-            name = data[first:last].decode()
+            name = content.decode()
         elif number in _KINDS:
             if number != kind:  # the last member of a oneof wins
-                kind, content = number, bytearray()
-            content += data[first:last]
-    body, size = bytes(content), len(content)
-    facts = {number: value for number, wire, value, _ in _fields(body, 0, size) if wire == _VARINT}
+                kind, merged = number, bytearray()
+            merged += content
+    body = bytes(merged)
+    facts = {number: content for number, wire, content in _fields(body) if wire == _VARINT}
     is_delta = facts.get(2, 0) & _UINT32 == _DELTA
-    if kind == 5:  # Gauge
-        _points(body, 0, size, name, shared, found, is_counter=False, is_delta=False)
-    elif kind == 7:  # Sum
-        _points(body, 0, size, name, shared, found, is_counter=bool(facts.get(3)), is_delta=is_delta)
-    elif kind == 9:  # Histogram
-        for point in _all(body, 0, size, 1):
-            _histogram(body, *point, name, shared, found, is_delta=is_delta)
-    else:
-        found.skipped += sum(1 for _ in _all(body, 0, size, 1))
-
-
-def _points(
-    data: bytes,
-    start: int,
-    end: int,
-    name: str,
-    shared: Attributes,
-    found: Metrics,
-    *,
-    is_counter: bool,
-    is_delta: bool,
-) -> None:
-    for first, last in _all(data, start, end, 1):
-        value: float | None = None
-        flags = 0
-        own = []
-        for number, wire, at, to in _fields(data, first, last):
-            if (number, wire) == (4, _FIXED64):
-                (value,) = _DOUBLE.unpack_from(data, at)
-            elif (number, wire) == (6, _FIXED64):
-                value = float(_INT64.unpack_from(data, at)[0])
-            elif (number, wire) == (7, _BYTES):
-                own.append((at, to))
-            elif (number, wire) == (8, _VARINT):
-                flags = at
-        is_bounded = len(found.points) < MAX_POINTS and len(own) + len(shared) <= MAX_ATTRIBUTES
-        if value is None or flags & _NO_VALUE or not is_bounded:
+    for point in _all(body, 1):
+        if kind == 5:  # Gauge
+            _number(point, name, shared, found, is_counter=False, is_delta=False)
+        elif kind == 7:  # Sum
+            _number(point, name, shared, found, is_counter=bool(facts.get(3)), is_delta=is_delta)
+        elif kind == 9:  # Histogram
+            _histogram(point, name, shared, found, is_delta=is_delta)
+        else:
             found.skipped += 1
-            continue
-        found.points.append(Point(name, (*_attributes(data, own), *shared), value, is_counter, is_delta))
 
 
-def _histogram(
-    data: bytes, start: int, end: int, name: str, shared: Attributes, found: Metrics, *, is_delta: bool
-) -> None:
+def _number(point: bytes, name: str, shared: Attributes, found: Metrics, *, is_counter: bool, is_delta: bool) -> None:
+    value: float | None = None
+    flags = 0
+    own = []
+    for number, wire, content in _fields(point):
+        if (number, wire) == (4, _FIXED64):
+            (value,) = _DOUBLE.unpack(content)
+        elif (number, wire) == (6, _FIXED64):
+            value = float(_INT64.unpack(content)[0])
+        elif (number, wire) == (7, _BYTES):
+            own.append(content)
+        elif (number, wire) == (8, _VARINT):
+            flags = content
+    is_bounded = len(found.points) < MAX_POINTS and len(own) + len(shared) <= MAX_ATTRIBUTES
+    if value is None or flags & _NO_VALUE or not is_bounded:
+        found.skipped += 1
+        return
+    found.points.append(Point(name, (*_attributes(own), *shared), value, is_counter, is_delta))
+
+
+def _histogram(point: bytes, name: str, shared: Attributes, found: Metrics, *, is_delta: bool) -> None:
     """Buckets as Prometheus has them: each with all that is not above its bound."""
     count, flags, total = 0, 0, 0.0
     counts: tuple[int, ...] = ()
     bounds: tuple[float, ...] = ()
     own = []
-    for number, wire, at, to in _fields(data, start, end):
+    for number, wire, content in _fields(point):
         if (number, wire) == (4, _FIXED64):
-            count = int.from_bytes(data[at:to], "little")
+            count = int.from_bytes(content, "little")
         elif (number, wire) == (5, _FIXED64):
-            (total,) = _DOUBLE.unpack_from(data, at)
+            (total,) = _DOUBLE.unpack(content)
         elif number in (6, 7) and wire in (_BYTES, _FIXED64):  # repeated numbers, packed or one at a time
-            added = (to - at) // 8
+            added = len(content) // 8
             if added + len(counts if number == 6 else bounds) > MAX_BUCKETS:
                 found.skipped += 1
                 return
             if number == 6:  # the last one has no bound
-                counts += struct.unpack(f"<{added}Q", data[at:to])
+                counts += struct.unpack(f"<{added}Q", content)
             else:
-                bounds += struct.unpack(f"<{added}d", data[at:to])
+                bounds += struct.unpack(f"<{added}d", content)
         elif (number, wire) == (9, _BYTES):
-            own.append((at, to))
+            own.append(content)
         elif (number, wire) == (10, _VARINT):
-            flags = at
+            flags = content
     fits = len(found.points) + len(bounds) + 3 <= MAX_POINTS and len(own) + len(shared) < MAX_ATTRIBUTES
     # Without buckets there is neither a bound nor a count; with them one count more, that of what is above all bounds.
     if flags & _NO_VALUE or not fits or len(counts) != (len(bounds) + 1 if counts or bounds else 0):
         found.skipped += 1
         return
-    attributes = (*_attributes(data, own), *shared)
+    attributes = (*_attributes(own), *shared)
     below = 0
     values = []
     for bound, more in zip(bounds, counts, strict=False):
@@ -182,59 +159,56 @@ def _histogram(
     found.points += [Point(name, labels, value, True, is_delta, part) for part, labels, value in values]
 
 
-def _attributes(
-    data: bytes, entries: Sequence[tuple[int, int]] | Iterator[tuple[int, int]]
-) -> Iterator[tuple[str, str]]:
+def _attributes(entries: Iterable[bytes]) -> Iterator[tuple[str, str]]:
     """Of `KeyValue` entries those with a single value, as text."""
-    for count, (start, end) in enumerate(entries):
+    for count, entry in enumerate(entries):
         if count == MAX_ATTRIBUTES:
             return
         key, value = "", None
-        for number, wire, first, last in _fields(data, start, end):
+        for number, wire, content in _fields(entry):
             if (number, wire) == (1, _BYTES):
-                key = data[first:last].decode()
+                key = content.decode()
             elif (number, wire) == (2, _BYTES):
-                value = _any_value(data, first, last, value)
+                value = _any_value(content, value)
         if key and value is not None:
             yield key, value
 
 
-def _any_value(data: bytes, start: int, end: int, found: str | None) -> str | None:
+def _any_value(message: bytes, found: str | None) -> str | None:
     """`found` is the value of an earlier occurrence, which an empty one leaves as it is."""
-    for number, wire, first, last in _fields(data, start, end):
+    for number, wire, content in _fields(message):
         if (number, wire) == (1, _BYTES):
-            found = data[first:last].decode()
+            found = content.decode()
         elif (number, wire) == (2, _VARINT):
-            found = "true" if first else "false"
+            found = "true" if content else "false"
         elif (number, wire) == (3, _VARINT):
-            found = str(first - (1 << 64) if first >= 1 << 63 else first)
+            found = str(content - (1 << 64) if content >= 1 << 63 else content)
         elif (number, wire) == (4, _FIXED64):
-            found = repr(_DOUBLE.unpack_from(data, first)[0])
+            found = repr(_DOUBLE.unpack(content)[0])
         elif (number, wire) in ((5, _BYTES), (6, _BYTES), (7, _BYTES), (8, _VARINT)):  # no scalar
             found = None
     return found
 
 
-def _all(data: bytes, start: int, end: int, wanted: int) -> Iterator[tuple[int, int]]:
-    """Where the messages of one repeated field are."""
-    for number, wire, first, last in _fields(data, start, end):
-        if (number, wire) == (wanted, _BYTES):
-            yield first, last
+def _all(message: bytes, wanted: int) -> Iterator[bytes]:
+    """The messages of one repeated field."""
+    return (content for number, wire, content in _fields(message) if (number, wire) == (wanted, _BYTES))
 
 
-def _fields(data: bytes, at: int, end: int) -> Iterator[_Field]:
-    """The fields of the message between two offsets. Raises `OtlpError` for one that does not end within."""
+def _fields(message: bytes) -> Iterator[_Field]:
+    """The fields of a message. Raises `OtlpError` for one that does not end within it."""
+    at, end = 0, len(message)
     while at < end:
-        tag, at = _varint(data, at, end)
+        tag, at = _varint(message, at, end)
         wire = tag & 7
         if tag < 8:
             raise OtlpError("a protobuf field has no field number")
         if wire == _VARINT:
-            value, at = _varint(data, at, end)
-            yield tag >> 3, wire, value, at
+            value, at = _varint(message, at, end)
+            yield tag >> 3, wire, value
             continue
         if wire == _BYTES:
-            size, at = _varint(data, at, end)
+            size, at = _varint(message, at, end)
         elif wire == _FIXED64:
             size = 8
         elif wire == _FIXED32:
@@ -243,7 +217,7 @@ def _fields(data: bytes, at: int, end: int) -> Iterator[_Field]:
             raise OtlpError(f"unsupported protobuf wire type {wire}")
         if size > end - at:
             raise OtlpError("a protobuf field is truncated")
-        yield tag >> 3, wire, at, at + size
+        yield tag >> 3, wire, message[at : at + size]
         at += size
 
 
