@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.broker.security.client_quotas import CLIENT_ID, IP, USER
 from odradek.controller.zk import paths
+from odradek.log.java_values import double_text
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
@@ -99,22 +100,7 @@ def _is_host(name: str) -> bool:
 def _text(key: str, kind: str, value: float) -> str:
     """As Kafka stores it: whole numbers without a fraction. Raises `ApiError`."""
     if kind == "Double":
-        return _java_double(value)
-    try:
-        whole = int(value + _EPSILON)
-    except (OverflowError, ValueError):
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"Configuration {key} must be a {kind} value") from None
-    if abs(whole - value) > _EPSILON:
+        return double_text(value)
+    if not math.isfinite(value) or abs((whole := int(value + _EPSILON)) - value) > _EPSILON:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Configuration {key} must be a {kind} value")
     return str(whole)
-
-
-def _java_double(value: float) -> str:
-    """`1.0E8` for a hundred million, `12.5` as it is."""
-    if value == 0 or 1e-3 <= abs(value) < 1e7:
-        return repr(value)
-    if not math.isfinite(value):
-        return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
-    shortest = next(text for text in (f"{value:.{digits}e}" for digits in range(1, 18)) if float(text) == value)
-    mantissa, _, exponent = shortest.partition("e")
-    return f"{mantissa}E{int(exponent)}"
