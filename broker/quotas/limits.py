@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import product
 from typing import Final, NamedTuple
 
 DEFAULT: Final = "<default>"
@@ -56,18 +57,10 @@ class Limits:
             return share
 
     def _find(self, user: str, client_id: str) -> Share | None:
+        """The user decides first, then the client id: its own name goes before the default, and that before any."""
         limits = self._limits
-        for quota_user, quota_client, shared_by_clients, shared_by_users in (
-            (user, client_id, False, False),
-            (user, DEFAULT, False, False),
-            (user, None, True, False),
-            (DEFAULT, client_id, False, False),
-            (DEFAULT, DEFAULT, False, False),
-            (DEFAULT, None, True, False),
-            (None, client_id, False, True),
-            (None, DEFAULT, False, True),
-        ):
+        for quota_user, quota_client in product((user, DEFAULT, None), (client_id, DEFAULT, None)):
             limit = limits.get((quota_user, quota_client))
             if limit is not None:
-                return Share(None if shared_by_users else user, None if shared_by_clients else client_id, limit)
+                return Share(None if quota_user is None else user, None if quota_client is None else client_id, limit)
         return None

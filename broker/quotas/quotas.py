@@ -5,11 +5,10 @@ from __future__ import annotations
 import logging
 import socket
 from collections.abc import Callable, Mapping
-from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from odradek.broker.quotas.client_quota import ClientQuota
-from odradek.broker.quotas.limits import DEFAULT, Limits
+from odradek.broker.quotas.limits import DEFAULT
 from odradek.broker.quotas.own_limits import OwnLimits, load_own_limits
 from odradek.broker.quotas.rates import Window
 from odradek.controller.zk import paths
@@ -49,15 +48,15 @@ class Quotas:
         )
         name = (config.get_optional_str(CALLBACK) or "").strip()
         self._own = load_own_limits(name, config.originals) if name else None
-        made = partial(ClientQuota, clock=clock, metrics=metrics)
-        self.produce = made("Produce", "byte-rate", window, limits=self._limits("Produce"))
-        self.fetch = made("Fetch", "byte-rate", window, limits=self._limits("Fetch"))
-        self.request = made(
-            "Request", "request-time", window, longest_ms=window.size_ms, limits=self._limits("Request")
-        )
-        self.mutation = made(
-            "ControllerMutation", "mutation-rate", mutations, tokens=True, limits=self._limits("ControllerMutation")
-        )
+
+        def made(kind: str, metric: str, window: Window, **options: Any) -> ClientQuota:
+            limits = None if self._own is None else OwnLimits(self._own, kind)
+            return ClientQuota(kind, metric, window, clock, metrics, limits=limits, **options)
+
+        self.produce = made("Produce", "byte-rate", window)
+        self.fetch = made("Fetch", "byte-rate", window)
+        self.request = made("Request", "request-time", window, longest_ms=window.size_ms)
+        self.mutation = made("ControllerMutation", "mutation-rate", mutations, tokens=True)
         self._by_key = {
             "producer_byte_rate": self.produce,
             "consumer_byte_rate": self.fetch,
@@ -78,9 +77,6 @@ class Quotas:
         close = getattr(self._own, "close", None)
         if close is not None:
             close()
-
-    def _limits(self, kind: str) -> Limits | None:
-        return None if self._own is None else OwnLimits(self._own, kind)
 
     def on_user(self, name: str, overrides: Mapping[str, str]) -> None:
         """All overrides of `U` or of `U/clients/C`."""
