@@ -17,8 +17,6 @@ from odradek.timer.chance import SeededChance
 
 TICK_MS = 5_000
 _RESERVOIR = 1028  # samples kept by a histogram
-# What an array of values may hold, and what holds more: whole numbers to 255, to 65,535, and any number.
-_WIDER = {"B": "H", "H": "d"}
 
 
 class MetricName(NamedTuple):
@@ -95,7 +93,8 @@ class Histogram:
                 self._keep(value, n)
             except (OverflowError, TypeError):
                 # The first one that does not fit; nothing of it has been kept.
-                self._make_fit(value)
+                is_short = isinstance(value, int) and 0 <= value <= 0xFFFF
+                self._sample = array("H" if is_short else "d", self._sample)
                 self._keep(value, n)
 
     def _keep(self, value: float, n: int) -> None:
@@ -109,15 +108,6 @@ class Histogram:
             draw = self._random.random
             for _ in range(min(_RESERVOIR, int(n * _RESERVOIR / self.count + draw()))):
                 sample[int(draw() * _RESERVOIR)] = value
-
-    def _make_fit(self, value: float) -> None:
-        while (wider := _WIDER.get(self._sample.typecode)) is not None:
-            self._sample = array(wider, self._sample)
-            try:
-                array(wider, (value,))
-            except (OverflowError, TypeError):
-                continue
-            return
 
     def percentiles(self, fractions: Sequence[float]) -> list[float]:
         """Each between 0 and 1; 0 for all while nothing has been recorded."""
