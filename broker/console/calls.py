@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import Callable
+from concurrent.futures import Future
 from http import HTTPStatus
 from typing import TYPE_CHECKING, TypeVar
 
@@ -34,30 +34,19 @@ class Calls:
             raise Problem(
                 HTTPStatus.SERVICE_UNAVAILABLE, "busy", "Too many concurrent console requests; try again in a moment."
             )
-        loop = asyncio.get_running_loop()
-        future: asyncio.Future[T] = loop.create_future()
-
-        def settle(result: T | None, error: BaseException | None) -> None:
-            if future.cancelled():
-                return
-            if error is not None:
-                future.set_exception(error)
-            else:
-                future.set_result(result)  # type: ignore[arg-type]  # None only where T is
+        future: Future[T] = Future()
+        future.set_running_or_notify_cancel()  # the call is made even if its request is cancelled
 
         def work() -> None:
-            result, error = None, None
             try:
-                result = call()
-            except Exception as failure:
-                error = failure
-            with contextlib.suppress(RuntimeError):  # the loop has ended
-                loop.call_soon_threadsafe(settle, result, error)
+                future.set_result(call())
+            except Exception as error:
+                future.set_exception(error)
 
         self._waiting += 1
         try:
             self._executor.submit(work)
-            return await future
+            return await asyncio.wrap_future(future)
         finally:
             self._waiting -= 1
 
