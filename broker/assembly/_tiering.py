@@ -18,6 +18,7 @@ from odradek.broker._tiering.settings_generation import raise_generation
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker._tiering.tasks import RemoteTasks
 from odradek.broker.assembly._bounded_reads import BoundedReads
+from odradek.broker.assembly._purgatories import start_purgatory
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.http.health import Health
@@ -30,9 +31,7 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.config_providers import is_provider_key, resolve
 from odradek.timer.executor import ThreadExecutor
-from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
-from odradek.timer.timer import SystemTimer
 
 _OPTIONS = (
     "odradek.remote.store.access.key.id",
@@ -44,7 +43,6 @@ _OPTIONS = (
     "odradek.remote.store.session.token",
 )
 
-_PURGATORY = "RemoteListOffsets"
 _CHECK_MS = 5_000
 """The least time between the checks of a store that works."""
 _ZOOKEEPER_MS = 5_000
@@ -110,13 +108,7 @@ def start_remote_reads(context: BrokerContext, tiering: Tiering, scheduler: Sche
     """Call it before the broker takes requests."""
     clock, manager, workers = context.clock, context.replica_manager, context.workers
     executor = ThreadExecutor("remote-log-reader", tiering.settings.reader_threads, workers)
-    purgatory: Purgatory[DelayedOperation] = Purgatory(
-        _PURGATORY,
-        SystemTimer(_PURGATORY, clock, workers=workers),
-        broker_id=context.broker_id,
-        metrics=context.metrics,
-        workers=workers,
-    )
+    purgatory = start_purgatory(context, "RemoteListOffsets")
     metrics = ReadMetrics(context.metrics, manager.metrics, clock)
     pool = ReaderPool(tiering, clock, scheduler, executor, metrics, manager.delayed.check_readers)
     manager.remote_tier = RemoteReads(tiering, pool, purgatory)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from odradek.broker.assembly._purgatories import start_purgatory
 from odradek.broker.assembly._topic_registry import ZooKeeperTopics
 from odradek.broker.coordinator.internal_topic import InternalTopic
 from odradek.broker.groups.config import GroupConfig
@@ -13,9 +14,7 @@ from odradek.broker.groups.share.services import ShareServices
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.timer.executor import ThreadExecutor
-from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import BackgroundScheduler
-from odradek.timer.timer import SystemTimer
 
 _THREADS = 2
 """A scheduler with several threads replaces those that are stuck behind a disk."""
@@ -26,10 +25,6 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
     known = broker.zk.topic(OFFSETS_TOPIC)
     partitions = len(known.assignment) if known is not None else broker.config.get_int("offsets.topic.num.partitions")
 
-    def purgatory(name: str) -> Purgatory[DelayedOperation]:
-        timer = SystemTimer(name, broker.clock, workers=broker.workers)
-        return Purgatory(name, timer, broker_id=broker.broker_id, metrics=broker.metrics, workers=broker.workers)
-
     coordinator = GroupCoordinator(
         InternalTopic(
             OFFSETS_TOPIC, broker.replica_manager, lambda question: broker.transaction_verifier.verify(question)
@@ -39,8 +34,8 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
             broker.clock,
             broker.chance,
             BackgroundScheduler(_THREADS, broker.clock, "group-metadata-manager", broker.workers),
-            purgatory("Rebalance"),
-            purgatory("Heartbeat"),
+            start_purgatory(broker, "Rebalance"),
+            start_purgatory(broker, "Heartbeat"),
             broker.metrics,
         ),
         GroupConfig.from_kafka_config(broker.config),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from functools import partial
 
+from odradek.broker.assembly._purgatories import start_purgatory
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.share.log_source import LogSource, Source
 from odradek.broker.share.meters import ShareMeters
@@ -15,11 +16,7 @@ from odradek.broker.share.share_partitions import SharePartitions
 from odradek.broker.share.state_sync import SharedWrites
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
-from odradek.timer.timer import SystemTimer
-
-_PURGATORY = "ShareFetch"
 
 
 class LazySharePartitions:
@@ -39,14 +36,8 @@ class LazySharePartitions:
 
 
 def _assemble(broker: BrokerContext, scheduler: Scheduler) -> SharePartitions:
-    purgatory: Purgatory[DelayedOperation] = Purgatory(
-        _PURGATORY,
-        SystemTimer(_PURGATORY, broker.clock, workers=broker.workers),
-        broker_id=broker.broker_id,
-        purge_interval=broker.config.get_int("share.fetch.purgatory.purge.interval.requests"),
-        metrics=broker.metrics,
-        workers=broker.workers,
-    )
+    purge_interval = broker.config.get_int("share.fetch.purgatory.purge.interval.requests")
+    purgatory = start_purgatory(broker, "ShareFetch", purge_interval=purge_interval)
     broker.replica_manager.delayed.add_share_fetch(purgatory)
     services = Services(
         broker.share_persister,

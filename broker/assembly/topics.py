@@ -7,13 +7,12 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from odradek.broker.assembly._purgatories import start_purgatory
 from odradek.broker.topics.topic_admin import TopicAdmin, _CreationRetries, validator
 from odradek.controller.zk.admin import AdminZkClient, Assignment
 from odradek.controller.zk.client import ZkClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
-from odradek.timer.timer import SystemTimer
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
@@ -61,13 +60,7 @@ def make_topic_admin(context: BrokerContext, scheduler: Scheduler | None = None)
     config = context.config
     if isinstance(context.zk_admin, _LocalAdmin):  # the log directories exist by now
         context.zk_admin.known_case = context.zk_admin.ignores_case()
-    purgatory: Purgatory[DelayedOperation] = Purgatory(
-        "topic",
-        SystemTimer("topic", context.clock, workers=context.workers),
-        broker_id=config.broker_id,
-        metrics=context.metrics,
-        workers=context.workers,
-    )
+    purgatory = start_purgatory(context, "topic")
     retries = (
         None if scheduler is None else _CreationRetries(partial(_is_name_freed_soon, context), scheduler, context.clock)
     )
