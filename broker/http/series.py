@@ -22,10 +22,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import NamedTuple
 
 from odradek.broker.http.exporter_labels import Tags, exporter_labels, quota_labels
-from odradek.broker.metrics import Histogram, Meter, Metric, MetricName
+from odradek.broker.metrics import Histogram, Meter, Metric, MetricName, Part
 
 QUANTILES = (0.5, 0.75, 0.95, 0.98, 0.99, 0.999)
 _EXPORTER_MEDIAN = "0.50"
@@ -66,10 +67,10 @@ def series_of(key: MetricName, metric: Metric, as_exporter: bool = False) -> Ite
         # The exporter calls the same count `_count` up to 0.20, and `_count_total` from 1.0.
         yield one(f"{name}_count_total", "counter", lambda: metric.count)
     if isinstance(metric, Histogram):
-        quantiles = _Quantiles(metric)
+        quantiles = partial(metric.percentiles, QUANTILES)  # read together, they take one sort of the sample
         for place, quantile in enumerate(QUANTILES):
             label = _EXPORTER_MEDIAN if as_exporter and quantile == 0.5 else quantile
-            yield one(name, "summary", quantiles.reader(place), more=f'quantile="{label}"')
+            yield one(name, "summary", Part(quantiles, place, len(QUANTILES)), more=f'quantile="{label}"')
         yield one(name, "summary", lambda: metric.count, "_count")
         yield one(name, "summary", lambda: metric.total, "_sum")
         return
@@ -110,20 +111,3 @@ def _family(key: MetricName, name: str) -> str:
 
 def _identifier(text: str) -> str:
     return _NOT_IN_NAMES.sub("_", text)
-
-
-class _Quantiles:
-    """Reads a histogram's quantiles in the order of `QUANTILES`; the first sorts the sample for all of them."""
-
-    __slots__ = ("_histogram", "_values")
-
-    def __init__(self, histogram: Histogram) -> None:
-        self._histogram = histogram
-        self._values: list[float] = [0.0] * len(QUANTILES)
-
-    def reader(self, place: int) -> Read:
-        return self._first if place == 0 else lambda: self._values[place]
-
-    def _first(self) -> float:
-        self._values = self._histogram.percentiles(QUANTILES)
-        return self._values[0]
