@@ -71,7 +71,7 @@ class LogFiles:
                 settings.directory / name, maxBytes=settings.max_bytes, backupCount=settings.backups, encoding="utf-8"
             )
             file.setFormatter(formatter)
-        self._listener = _Listener(self._queue, self._files, self._take_lost)
+        self._listener = _Listener(self._queue, self._write)
         self._hooked: list[tuple[logging.Logger, _Queued]] = []
 
     def start(self) -> None:
@@ -112,10 +112,14 @@ class LogFiles:
         logger.addHandler(handler)
         self._hooked.append((logger, handler))
 
-    def _take_lost(self) -> int:
+    def _write(self, record: logging.LogRecord) -> None:
         with self._lock:
             lost, self._lost = self._lost, 0
-        return lost
+        if lost:
+            text = f"{lost} lines were dropped because the log queue was full"
+            notice = logging.LogRecord("broker.logging.files", logging.WARNING, "", 0, text, None, None)
+            self._files[SERVER_FILE].handle(notice)
+        self._files[getattr(record, "file", SERVER_FILE)].handle(record)
 
 
 class _Queued(QueueHandler):
@@ -143,22 +147,16 @@ class _Queued(QueueHandler):
 
 
 class _Listener(QueueListener):
-    def __init__(self, queue: Queue[Any], files: dict[str, _File], take_lost: Callable[[], int]) -> None:
+    def __init__(self, queue: Queue[Any], write: Callable[[logging.LogRecord], None]) -> None:
         super().__init__(queue)
         self._lines = queue
-        self._files = files
-        self._take_lost = take_lost
+        self._write = write
 
     def enqueue_sentinel(self) -> None:
         self._lines.put(None)  # the queue is bounded, so this may have to wait for room
 
     def handle(self, record: logging.LogRecord) -> None:
-        file = self._files[getattr(record, "file", SERVER_FILE)]
-        lost = self._take_lost()
-        if lost:
-            text = f"{lost} lines were dropped because the log queue was full"
-            self._files[SERVER_FILE].handle(_record(text))
-        file.handle(record)
+        self._write(record)
 
 
 class _File(RotatingFileHandler):
@@ -178,7 +176,3 @@ class _File(RotatingFileHandler):
 
     def handleError(self, record: logging.LogRecord) -> None:
         self._error = sys.exc_info()[1]
-
-
-def _record(text: str) -> logging.LogRecord:
-    return logging.LogRecord("broker.logging.files", logging.WARNING, "", 0, text, None, None)
