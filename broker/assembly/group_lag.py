@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
 
 from odradek.broker.assembly._shortcuts import local_broker_id
@@ -16,6 +15,7 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import ConnectionFailed, RequestTimedOut
 from odradek.network.protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
+from odradek.timer.clock import pause
 from odradek.timer.worker import Worker
 
 CLIENT_ID = "odradek-group-lag"
@@ -31,7 +31,6 @@ class GroupLagSampler:
         self._broker = broker
         self._is_running = is_running
         self._peers = PeerConnections(broker, CLIENT_ID)
-        self._never_notified = threading.Condition()
         self._summaries = SummaryReader(lambda: broker.share_persister, broker.clock, self._pause)
         self.lag: GroupLag = GroupLag(self._take, broker.clock, lambda: self._worker.wake())
         # Not among the broker's workers: a failure to measure must not fail the readiness check.
@@ -63,8 +62,7 @@ class GroupLagSampler:
     def _pause(self) -> None:
         """Gives the interpreter to the threads that handle requests."""
         if not self._worker.is_stopping:
-            with self._never_notified:
-                self._broker.clock.wait(self._never_notified, _PAUSE_MS)
+            pause(self._broker.clock, _PAUSE_MS)
 
 
 def high_watermarks(

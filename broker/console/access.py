@@ -14,7 +14,7 @@ from http import HTTPStatus
 
 from odradek.broker.http.messages import HttpRequest
 from odradek.network._hosts import address_of, is_own_host
-from odradek.network._hosts import host_name as name_in
+from odradek.network._hosts import host_name as host_name
 
 OFF, LOOPBACK, ANYBODY = "off", "loopback", "any"
 TOKEN_HEADER = "x-odradek-token"
@@ -62,11 +62,6 @@ class Doorkeeper:
     def knows(self, host: str) -> bool:
         """Whether a Host header is ours."""
         return is_own_host(host, self._hosts)
-
-
-def host_name(host: str) -> str | None:
-    """The name in a Host header, in lower case, without port and brackets; None if it cannot be read."""
-    return name_in(host)
 
 
 def is_loopback(peer: str) -> bool:
