@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.broker.config.change_listener import ConfigListener, EntityHandler
+from odradek.broker.config.change_listener import ConfigListener
 from odradek.broker.groups.consumer.config import is_enabled as serves_consumer_groups
 from odradek.controller.zk import paths
 
@@ -27,13 +27,17 @@ def listen_for_configs(
     quotas: Quotas,
 ) -> ConfigListener:
     """From now on the broker knows the configs of topics, brokers, users, clients and addresses."""
-    users = partial(_tell_each, (scram_credentials.on_user_change, quotas.on_user))
+
+    def on_user(name: str, overrides: Mapping[str, str]) -> None:
+        scram_credentials.on_user_change(name, overrides)
+        quotas.on_user(name, overrides)
+
     listener = ConfigListener(
         context.zk,
         {
             "topics": reconfiguration.on_topic_change,
             "brokers": dynamic_config.on_change,
-            paths.USER_CONFIG: users,
+            paths.USER_CONFIG: on_user,
             paths.CLIENT_CONFIG: quotas.on_client,
             paths.IP_CONFIG: quotas.on_ip,
         },
@@ -81,8 +85,3 @@ class GroupConfigListener:
             self._is_closed = True
             if self._listener is not None:
                 self._listener.close()
-
-
-def _tell_each(handlers: Sequence[EntityHandler], name: str, overrides: Mapping[str, str]) -> None:
-    for handler in handlers:
-        handler(name, overrides)

@@ -30,7 +30,7 @@ def start_logging(config: KafkaConfig, config_file: Path | None, level: str | No
     levels = {} if levels_file is None else log4j.read(levels_file)
     shape = formatter(config.get_str("odradek.log.format"))
     to_files = bool(config["odradek.log.dir"])
-    stop = _start_files(config, shape) if to_files else _nothing
+    stop = _start_files(config, shape) if to_files else lambda: None
     _start_stderr(shape, logging.CRITICAL if to_files else logging.NOTSET)
     logging.getLogger().setLevel(DEFAULT_LEVEL)
     for name in _QUIET:
@@ -43,10 +43,6 @@ def start_logging(config: KafkaConfig, config_file: Path | None, level: str | No
     if unknown:
         logger.info("%s: ignoring unknown loggers: %s", levels_file, ", ".join(unknown))
     return stop
-
-
-def _nothing() -> None:
-    pass
 
 
 def _start_stderr(shape: logging.Formatter, level: int) -> None:

@@ -46,7 +46,8 @@ class Clients:
     @property
     def needs_login(self) -> bool:
         """Whether nothing is shown without one."""
-        return self._has_authorizer or self._listener() is None or self._listener_protocol().startswith("SASL")
+        listener, protocols = self._listener(), self._config.protocol_map
+        return self._has_authorizer or listener is None or protocols.get(listener, "").startswith("SASL")
 
     @property
     def _has_authorizer(self) -> bool:
@@ -116,10 +117,6 @@ class Clients:
         if endpoint.security_protocol.startswith("SASL"):
             return bool(self._mechanisms(endpoint.listener_name))
         return endpoint.security_protocol == "PLAINTEXT" and not self._has_authorizer
-
-    def _listener_protocol(self) -> str:
-        listener = self._listener()
-        return "" if listener is None else self._config.protocol_map.get(listener, "")
 
     def _mechanisms(self, listener: str) -> list[str]:
         enabled = ListenerValues(self._config, listener)["sasl.enabled.mechanisms"]

@@ -97,8 +97,10 @@ class Decoder:
     def _write_json(self, data: bytes, take: Callable[[str], None]) -> None:
         if self._form == MESSAGE_PACK:
             unpack(data, into=lambda value: write_json(value, take))
+        elif self._schema is None:
+            raise AvroError("no Avro schema file is selected")
         else:
-            write_json(self._schema.decode(data, is_lazy=True) if self._schema else _no_schema(), take)
+            write_json(self._schema.decode(data, is_lazy=True), take)
 
     def _start_of_json(self, data: bytes, characters: int) -> str:
         """The rest of the data is still decoded, to find its errors."""
@@ -184,7 +186,3 @@ def _json_text(data: bytes) -> tuple[str, str]:
     text = data.decode()
     parse_json(text)
     return JSON_TEXT, text
-
-
-def _no_schema() -> Any:
-    raise AvroError("no Avro schema file is selected")
