@@ -15,7 +15,7 @@ from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.paths import DELETED_TOPIC_IDS
-from odradek.log._remote.intent import Held, command_for, intent_if_intact
+from odradek.log._remote.intent import Contradiction, command_for, intent_if_intact
 from odradek.log._remote.layout import INTENTS, Place, data_prefix, id_text, places, topics_with_data
 from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.sweep import Grace, delete_keys
@@ -73,19 +73,19 @@ class DeletedTopics:
         now_ms = self._clock.monotonic_ms()
         for name in self._without_objects.expired(sorted({*recorded} - {*stored}), now_ms, RECORD_MS):
             self._zk.delete_recursive(f"{DELETED_TOPIC_IDS}/{name}")
-        held: list[Place] = []
+        kept: list[Place] = []
         for topic_id in map(bytes.fromhex, self._grace.expired(stored, now_ms, self._settings().delete_delay_ms)):
             if doubting := [each for each in intents if each.topic_id == topic_id and self._awaits_operator(each)]:
-                held += doubting
+                kept += doubting
                 continue
             logger.info("removing the deleted topic with id %s from the store", id_text(topic_id))
             yield from delete_keys(store, (each.manifest_key for each in manifests if each.topic_id == topic_id))
             yield from delete_keys(store, store.keys(data_prefix(cluster_id, topic_id)))
             yield from delete_keys(store, (each.intent_key for each in intents if each.topic_id == topic_id))
-        if held:
-            raise Held(
-                f"the objects of {held[0].topic} stay, since it was deleted after ZooKeeper had gone back; if no other "
-                f"cluster uses them, run {command_for('accept', held[0])}"
+        if kept:
+            raise Contradiction(
+                f"the objects of {kept[0].topic} stay, since it was deleted after ZooKeeper had gone back; if no other "
+                f"cluster uses them, run {command_for('accept', kept[0])}"
             )
 
     def _awaits_operator(self, place: Place) -> bool:

@@ -104,8 +104,8 @@ class PartitionJobs:
     def update(self) -> None:
         """Notice a new role or config. For one thread, which must not wait for a disk that hangs."""
         partition, before = self.partition, self.leadership
-        if before is None or not before.holds():
-            log, epoch = partition.leader_log(), partition.leader_epoch  # lock-free: `holds` refutes a torn pair
+        if before is None or not before.is_current():
+            log, epoch = partition.leader_log(), partition.leader_epoch  # lock-free: `is_current` refutes a torn pair
             self.leadership = None if log is None else self._new_leadership(log, epoch)
         log = partition.log
         is_tiered = log is not None and _is_tiered(log.config)
@@ -139,12 +139,12 @@ class PartitionJobs:
         partition, replica, tp = self.partition, self.partition.replica, self.partition.topic_partition
         self._leads_since_ms = partition.environment.clock.monotonic_ms()
 
-        def holds() -> bool:
+        def is_current() -> bool:
             return not self._is_closed and partition.leader_log() is log and partition.leader_epoch == epoch
 
         def adopt(manifest: Manifest, snapshot: bytes, end: int, salvages: bool) -> bool:
             with partition.lock:
-                if not holds() or log.log_end_offset != end:
+                if not is_current() or log.log_end_offset != end:
                     return False
                 start = max(log.recorded_start, manifest.log_start_offset)
                 partition.start_after_remote(manifest.end_offset, start, manifest.epochs, snapshot, salvages=salvages)
@@ -156,23 +156,23 @@ class PartitionJobs:
 
         def serve(is_ready: bool) -> None:
             with partition.lock:
-                if holds():
+                if is_current():
                     is_served = is_ready or _has_left_store(log)
                     replica.take(events.StoreCompared(StoreWait.NONE if is_served else StoreWait.UNTIL_COMPARED))
 
         def ask_for_epoch(wanted: int) -> None:
             with partition.lock:
-                replica.take(events.EpochNeeded(wanted if holds() else -1))
+                replica.take(events.EpochNeeded(wanted if is_current() else -1))
             partition.environment.report(partition)
 
         describe, generation = partial(self._shared.describe, tp.topic), partial(self._shared.generation, tp)
         unclean_epoch = replica.state.unclean_epoch
-        return Leadership(log, epoch, holds, adopt, describe, serve, ask_for_epoch, generation, unclean_epoch)
+        return Leadership(log, epoch, is_current, adopt, describe, serve, ask_for_epoch, generation, unclean_epoch)
 
     def _end_wait(self, leadership: Leadership, longest: StoreWait) -> None:
         """Take requests without the store's word, unless the replica has to wait longer than `longest`."""
         with self.partition.lock:
-            if leadership.holds() and self.partition.replica.state.store_wait <= longest:
+            if leadership.is_current() and self.partition.replica.state.store_wait <= longest:
                 self.partition.replica.take(events.StoreCompared(StoreWait.NONE))
 
     def _end_first_attempt(self) -> None:
@@ -192,7 +192,7 @@ class PartitionJobs:
             end = self._uploaded_end(leadership.log)
             if leadership.log.log_end_offset < end:
                 with partition.lock:
-                    if leadership.holds() and awaits_store(
+                    if leadership.is_current() and awaits_store(
                         partition.replica.state
                     ):  # then its task has yet to end the wait
                         leadership.serve(False)
@@ -229,7 +229,7 @@ class PartitionJobs:
                         self._copying.progressed()
                     yield from shared.quota.pay(size)
             except Deposed:
-                if not leadership.holds():
+                if not leadership.is_current():
                     return
                 raise  # the store knows of a later leader, and this broker does not
         self._attempted_for = leadership
@@ -237,7 +237,7 @@ class PartitionJobs:
         if self._task is not None and self._task.has_more:
             shared.copiers.schedule(self._copy)
             shared.expirers.schedule(self._expire, min(shared.settings().task_interval_ms, _AFTER_UPLOAD_MS))
-        elif leadership is not None and leadership.holds():
+        elif leadership is not None and leadership.is_current():
             shared.copiers.schedule(self._copy, self._copying.delay_ms)
 
     def _confirm_untiered(self, log: PartitionLog, config: LogConfig) -> None:
@@ -269,7 +269,7 @@ class PartitionJobs:
         self.may_expire |= not config.remote_log_copy_disable  # a log that is kept tiered has no uploads
         with self._expiring.attempt():
             remote = shared.remote_logs.of(log)
-            if (leadership := self.leadership) is not None and leadership.holds() and roll_if_due(log):
+            if (leadership := self.leadership) is not None and leadership.is_current() and roll_if_due(log):
                 shared.copiers.schedule(self._copy)
             if task is not None and apply_total_retention(task.leadership, remote.manifest, task.settings.may_delete):
                 self.partition.environment.delayed.check_all(log.topic_partition)

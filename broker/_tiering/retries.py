@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from odradek.broker._tiering.settings import TieringSettings
-from odradek.log._remote.intent import Held
+from odradek.log._remote.intent import Contradiction
 from odradek.log._remote.store import StoreError
 from odradek.log.errors import LogError
 
@@ -33,7 +33,7 @@ class Retries:
             self._failures += 1
             self._fruitless += 1
             before, self.problem = self.problem, f"{self._what} failed: {error}"
-            if self._failures == 1 or (isinstance(error, Held) and self.problem != before):
+            if self._failures == 1 or (isinstance(error, Contradiction) and self.problem != before):
                 logger.warning("%s; retrying", self.problem, exc_info=not isinstance(error, StoreError | LogError))
         else:
             if self._failures:

@@ -17,7 +17,7 @@ from odradek.log._remote.store import Damaged, NotFound, Store, StoreError
 from odradek.log.config import LogConfig
 
 
-class Held(StoreError):
+class Contradiction(StoreError):
     """The store works, and contradicts the log or the settings. The message says what an operator can do."""
 
 
@@ -197,7 +197,7 @@ def changes_of(intent: Intent) -> str:
 
 
 def command_for(verb: str, place: Place) -> str:
-    """The command that ends a hold, apart from the options for the store."""
+    """The command that ends a `Contradiction`, apart from the options for the store."""
     chosen = f"--topic-id={id_text(place.topic_id)} --partition {place.partition}"
     return f"`odradek remote {verb} {place.topic} {chosen}`"
 

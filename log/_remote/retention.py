@@ -111,13 +111,13 @@ def apply_total_retention(
     config, now_ms = log.config, log.env.clock.wall_ms()
     if not (config.remote_storage_enable and config.delete) or max(config.retention_bytes, config.retention_ms) < 0:
         return False
-    if not leadership.holds():
+    if not leadership.is_current():
         return False
     # Until the leader's task has aligned it, the manifest may describe other records at the same offsets.
     uploaded = () if manifest is None else manifest.segments[: manifest.position_of(verified_end(manifest, log))]
     with log.io(f"applying retention to {log.topic_partition}"):
         with log.lock:
-            if not leadership.holds():
+            if not leadership.is_current():
                 return False
             start, limit = log.log_start_offset, log.high_watermark
             covered = max(uploaded[-1].end_offset, start) if uploaded else start
@@ -136,7 +136,7 @@ def apply_total_retention(
         if start <= log.log_start_offset or not may_delete(config):
             return False
         with log.lock:
-            return leadership.holds() and log.maybe_increment_log_start_offset(start, "retention of both tiers")
+            return leadership.is_current() and log.maybe_increment_log_start_offset(start, "retention of both tiers")
 
 
 def leave_store(log: PartitionLog, config: LogConfig) -> None:

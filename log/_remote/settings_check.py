@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from odradek.log._remote.intent import Held, changes_of, command_for, deciding_settings
+from odradek.log._remote.intent import Contradiction, changes_of, command_for, deciding_settings
 from odradek.log._remote.writer import ManifestWriter
 from odradek.log.config import LogConfig
 
@@ -66,10 +66,10 @@ class SettingsCheck:
         return True
 
     def refuse_doubted(self) -> None:
-        """Raises `Held` while the settings await an operator."""
+        """Raises `Contradiction` while the settings await an operator."""
         intent, place = self._writer.intent, self._writer.remote.place
         if intent.doubted is not None:
-            raise Held(
+            raise Contradiction(
                 f"nothing is deleted, since ZooKeeper may have gone back ({changes_of(intent)}); check the topic's "
                 f"configs, and then run {command_for('accept', place)}"
             )

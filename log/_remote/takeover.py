@@ -19,7 +19,7 @@ import logging
 from dataclasses import replace
 
 from odradek.log._remote.alignment import common_end, final_snapshot
-from odradek.log._remote.intent import Divergence, Held, command_for, save_intent
+from odradek.log._remote.intent import Contradiction, Divergence, command_for, save_intent
 from odradek.log._remote.layout import base_offset_of, writer_epoch
 from odradek.log._remote.manifest import UNCLAIMED, Manifest
 from odradek.log._remote.manifest_format import load_displaced
@@ -38,7 +38,7 @@ logger = logging.getLogger("log.remote")
 def take_over(writer: ManifestWriter, reader: Reader) -> int:
     """Claim the manifest. Returns the offset up to which it holds the log's history.
 
-    Raises `Held`, `Deposed`, `StoreError` and `LogError`.
+    Raises `Contradiction`, `Deposed`, `StoreError` and `LogError`.
     """
     leadership, found = writer.leadership, writer.read()
     log, place = leadership.log, writer.remote.place
@@ -75,7 +75,7 @@ def take_over(writer: ManifestWriter, reader: Reader) -> int:
 
 
 def _require_permission(writer: ManifestWriter, found: Found, divergence: Divergence, is_short: bool) -> None:
-    """Raises `Held` unless an operator has decided this very divergence."""
+    """Raises `Contradiction` unless an operator has decided this very divergence."""
     (intent, version), store, place = found.recorded, writer.remote.store, writer.remote.place
     if intent.divergence == divergence and intent.may_displace:
         return
@@ -83,7 +83,7 @@ def _require_permission(writer: ManifestWriter, found: Found, divergence: Diverg
     if intent.divergence != divergence:
         writer.leadership.check()
         save_intent(store, place, replace(intent, divergence=divergence, may_displace=False), version)
-    raise Held(
+    raise Contradiction(
         f"the store has other records than this leader from offset {divergence.offset} on, "
         f"and no unclean election explains that; stop any copy of this cluster that uses the store, and then "
         f"keep the leader's records with {command_for('displace', place)}"
@@ -91,7 +91,7 @@ def _require_permission(writer: ManifestWriter, found: Found, divergence: Diverg
 
 
 def refuse_outdated(writer: ManifestWriter, found: Found) -> None:
-    """Raises `Held` if the manifest is lost or has gone back. Objects show it if the intent has gone with it."""
+    """Raises `Contradiction` if the manifest is lost or has gone back. Objects show it if the intent has gone too."""
     log, place, intent, manifest = writer.leadership.log, writer.remote.place, found.recorded.intent, found.manifest
     reached = _unlisted_end(writer, found)
     has_locally = manifest is not None and log.local_log_start_offset <= manifest.end_offset
@@ -99,7 +99,9 @@ def refuse_outdated(writer: ManifestWriter, found: Found) -> None:
         reached = max(reached, intent.end_offset)
         writer.leadership.serve(reached <= log.log_end_offset)
         state = "is missing" if manifest is None else f"has gone back, and ends at offset {manifest.end_offset}"
-        raise Held(f"the manifest {state}, but uploads had reached {reached}; run {command_for('rebuild', place)}")
+        raise Contradiction(
+            f"the manifest {state}, but uploads had reached {reached}; run {command_for('rebuild', place)}"
+        )
 
 
 def _unlisted_end(writer: ManifestWriter, found: Found) -> int:
@@ -144,7 +146,7 @@ def _show_front(leadership: Leadership, manifest: Manifest) -> None:
 
 
 def _refuse_gap(writer: ManifestWriter, found: Found, manifest: Manifest) -> None:
-    """Raises `Held` if the store lacks what the log has left to it, and no recorded decision has dropped that.
+    """Raises `Contradiction` if the store lacks what the log has left to it, and no recorded decision has dropped that.
 
     The setting may name another bucket by mistake. To continue there would split the partition's history.
     """
@@ -157,7 +159,7 @@ def _refuse_gap(writer: ManifestWriter, found: Found, manifest: Manifest) -> Non
     displaced = load_displaced(remote.store, remote.place, found.names).values()
     given_up = max([found.recorded.intent.given_up_below, *(each.end_offset for each in displaced)])
     if found.manifest is None or given_up < local_start:
-        raise Held(
+        raise Contradiction(
             f"the store lacks offsets {end} to {local_start - 1}, which were uploaded and deleted locally; "
             f"correct odradek.remote.store, or accept the loss by deleting the records below offset {local_start}"
         )

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from odradek.log._remote.alignment import align, give_up, new_upload
 from odradek.log._remote.batches import below
-from odradek.log._remote.intent import Held, Hole
+from odradek.log._remote.intent import Contradiction, Hole
 from odradek.log._remote.local_segments import closed_segment
 from odradek.log._remote.manifest import UNCLAIMED, Manifest, Segment
 from odradek.log._remote.reader import Reader
@@ -90,7 +90,7 @@ class LeaderTask:
         try:
             is_tiered = config.remote_storage_enable and config.after_leaving_store is None
             yield from (self._run_tiered if is_tiered else self._run_disabled)(delete_delay_ms, config)
-        except Held:
+        except Contradiction:
             self.settings.reset()
             raise
 
@@ -180,7 +180,7 @@ class LeaderTask:
                 self._is_tiered, self._common = False, 0
             manifest = writer.manifest
             if manifest.segments and not is_confirmed:
-                raise Held(
+                raise Contradiction(
                     f"the topic is not tiered, but the store has its offsets {manifest.log_start_offset} to "
                     f"{manifest.end_offset - 1}; set remote.storage.enable=true to keep them, or "
                     "remote.log.delete.on.disable=true to delete them"

@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from odradek.log._remote.intent import DECIDING, Held, Intent, Recorded, command_for, load_intent, save_intent
+from odradek.log._remote.intent import DECIDING, Contradiction, Intent, Recorded, command_for, load_intent, save_intent
 from odradek.log._remote.manifest import UNCLAIMED, Manifest
 from odradek.log._remote.manifest_format import Loaded, load, save
 from odradek.log._remote.remote_logs import RemoteLog
@@ -36,7 +36,7 @@ class Leadership:
 
     log: PartitionLog
     epoch: int
-    holds: Callable[[], bool]
+    is_current: Callable[[], bool]
     """Whether it has lasted until now, with this log. Takes no lock."""
     adopt: Callable[[Manifest, bytes, int, bool], bool]
     """Continue the log at the manifest's end, with that producer snapshot; False unless the log ends at the given
@@ -54,7 +54,7 @@ class Leadership:
 
     def check(self) -> None:
         """Raises `Deposed`. What was read from the log before a successful check is this leader's history."""
-        if not self.holds():
+        if not self.is_current():
             raise Deposed(f"{self.log.topic_partition}: leader epoch {self.epoch} has ended")
 
 
@@ -108,7 +108,7 @@ class ManifestWriter:
         except Damaged as error:
             if self.leadership.log.log_end_offset < recorded.intent.end_offset:
                 self.leadership.serve(False)
-            raise Held(f"{error}; if that lasts, run {command_for('rebuild', place)}") from error
+            raise Contradiction(f"{error}; if that lasts, run {command_for('rebuild', place)}") from error
         if manifest is not None:
             self.remote.saw(manifest)
         return Found(names, recorded, manifest, version)

@@ -14,7 +14,7 @@ from odradek.controller.zk import paths
 from odradek.controller.zk.payloads import decode_topic
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.log._remote import manifest_format, task, upload
-from odradek.log._remote.intent import Held, allow_displacing
+from odradek.log._remote.intent import Contradiction, allow_displacing
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
@@ -124,8 +124,8 @@ class Run:
         def observed(writer: Any, reader: Any) -> int:
             try:
                 return take_over(writer, reader)
-            except Held as held:
-                if "odradek remote displace" in str(held):
+            except Contradiction as error:
+                if "odradek remote displace" in str(error):
                     self.counts["displace commands"] += 1
                     allow_displacing(store, writer.remote.place)
                 raise

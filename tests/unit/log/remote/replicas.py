@@ -5,7 +5,7 @@ from dataclasses import replace
 from functools import partial
 
 from odradek.log._remote.batches import batches_in
-from odradek.log._remote.intent import Held, allow_displacing
+from odradek.log._remote.intent import Contradiction, allow_displacing
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.remote_logs import RemoteLogs
@@ -103,7 +103,7 @@ class Replica:
 
     def displace(self):
         """Upload, with the operator's consent."""
-        with suppress(Held):
+        with suppress(Contradiction):
             self.upload()
         allow_displacing(self.store, self.place)
         return self.upload()

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.log._remote.intent import Held, accept_settings, allow_displacing, load_intent
+from odradek.log._remote.intent import Contradiction, accept_settings, allow_displacing, load_intent
 from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, part_file
 from odradek.log._remote.manifest_format import load_displaced
 from odradek.log._remote.rebuilding import plan_rebuild
@@ -54,7 +54,7 @@ def test_a_manifest_that_has_gone_back_is_rebuilt(replica, fate, with_intent, ha
     a.store.delete(keys)
     a.store.objects |= {"earlier": earlier, "lost": {}, "damaged": dict.fromkeys(keys, b"{")}[fate]
     before, leader = dict(a.store.objects), (a if has_disk else replica()).lead(4)
-    with pytest.raises(Held, match="odradek remote rebuild topic"):
+    with pytest.raises(Contradiction, match="odradek remote rebuild topic"):
         leader.upload()
     assert (a.store.objects, leader.is_serving) == (before, has_disk and fate != "damaged")
 
@@ -64,7 +64,7 @@ def test_a_manifest_that_has_gone_back_is_rebuilt(replica, fate, with_intent, ha
         whole.segments, plan.manifest.segments, strict=True
     ))  # fmt: skip
     if with_intent:
-        with pytest.raises(Held, match="odradek remote accept"):
+        with pytest.raises(Contradiction, match="odradek remote accept"):
             leader.upload()
         accept(a)
     assert leader.upload().write(1).upload().remote_values()[-6:] == values(3, 11, 16) + values(4, 16, 17)
@@ -150,7 +150,7 @@ def test_settings_that_have_gone_back_delete_nothing_until_they_are_accepted(rep
     a.zookeeper.update(backup)
     for epoch, change in enumerate([{"retention_ms": 10**9}, {"retention_ms": 10**10}, settings], 1):
         a.configure(**change)
-        with pytest.raises(Held, match=r"ZooKeeper may have gone back .*retention\.ms is 1000"):
+        with pytest.raises(Contradiction, match=r"ZooKeeper may have gone back .*retention\.ms is 1000"):
             a.lead(epoch).upload()
         assert (a.expire(), data_of(a)) == (0, before)
     accept(a)
@@ -162,12 +162,12 @@ def test_settings_that_have_gone_back_delete_nothing_until_they_are_accepted(rep
 def test_uploads_go_on_under_doubt_and_only_the_shown_settings_are_accepted(replica):
     a = replica().lead(0).write(2).upload()
     a.zookeeper["generation"] = 0
-    with pytest.raises(Held):
+    with pytest.raises(Contradiction):
         a.lead(1).write(2).upload()
     assert (a.remote_values(), a.is_serving) == (values(0, 0, 2) + values(1, 2, 4), True)
     accept(a)
     a.configure(retention_bytes=0)
-    with pytest.raises(Held, match=r"retention\.bytes is 0, and was -1"):
+    with pytest.raises(Contradiction, match=r"retention\.bytes is 0, and was -1"):
         a.upload()
 
 
@@ -183,10 +183,10 @@ def test_what_an_untiered_log_expired_meanwhile_is_displaced_and_not_deleted(rep
     a.zookeeper["generation"] = 0
     a.configure(remote_storage_enable=False, retention_bytes=150)
     delete_old_segments(a.log)
-    with pytest.raises(Held, match="not tiered, but the store has its offsets 0 to 5"):
+    with pytest.raises(Contradiction, match="not tiered, but the store has its offsets 0 to 5"):
         a.lead(1).upload()
     a.configure(remote_storage_enable=True, retention_bytes=-1)
-    with pytest.raises(Held, match="odradek remote accept"):
+    with pytest.raises(Contradiction, match="odradek remote accept"):
         a.upload()
     accept(a)
     sweep(a)
@@ -217,20 +217,20 @@ def test_a_leader_that_is_behind_keeps_its_copy_of_a_missing_object(replica, tmp
 def test_another_history_is_displaced_only_by_the_command_and_only_once(replica, written, is_serving):
     a = replica().lead(0).write(2, 2).upload()
     b, before = replica().follow(a, 2).lead(1).write(written), dict(a.store.objects)
-    with pytest.raises(Held, match=r"from offset 2 on.*odradek remote displace"):
+    with pytest.raises(Contradiction, match=r"from offset 2 on.*odradek remote displace"):
         b.upload()
     before[a.place.intent_key] = a.store.objects[a.place.intent_key]  # which records the conflict
     assert (b.is_serving, b.wanted_epoch, a.store.objects) == (is_serving, None, before)
-    with pytest.raises(Held):
+    with pytest.raises(Contradiction):
         b.upload()
     assert a.store.objects == before
     assert b.displace().remote_values() == values(0, 0, 2) + values(1, 2, 2 + written)
-    with pytest.raises(Held):
+    with pytest.raises(Contradiction):
         a.lead(2).upload()
 
 
 def held_by_conflict(leader):
-    with pytest.raises(Held, match="odradek remote displace"):
+    with pytest.raises(Contradiction, match="odradek remote displace"):
         leader.upload()
     return leader
 
@@ -273,7 +273,7 @@ def test_a_cut_does_not_excuse_a_later_gap(replica):
     copy = dict(b.store.objects)
     assert b.write(2, 2).upload().trim() == 6
     b.store.objects = copy
-    with pytest.raises(Held, match="lacks offsets 2 to 5"):
+    with pytest.raises(Contradiction, match="lacks offsets 2 to 5"):
         b.lead(2).upload()
 
 
@@ -348,7 +348,7 @@ def test_without_an_intent_settings_that_differ_from_the_manifests_are_doubted(r
         a.store.lose_response("replace", failing)
         with pytest.raises(StoreError, match="timed out"):
             a.lead(1).upload()
-    with pytest.raises(Held, match="odradek remote accept"):
+    with pytest.raises(Contradiction, match="odradek remote accept"):
         a.lead(2).upload()
     assert (a.expire(), data_of(a)) == (0, before)
     accept(a)
@@ -386,7 +386,7 @@ def test_settings_are_doubted_if_zookeeper_and_the_intent_have_both_gone_back(re
             a.store.objects |= {key: earlier[key]} if fate == "earlier" else {}
     if manifest != "kept":
         rebuild(a)
-    with pytest.raises(Held, match="odradek remote accept"):
+    with pytest.raises(Contradiction, match="odradek remote accept"):
         a.lead(1).upload()
     assert (a.expire(), data_of(a)) == (0, before)
     accept(a)
