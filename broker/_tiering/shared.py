@@ -4,34 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from odradek.broker._tiering.downloads import CountedStore
+from odradek.broker._tiering.broker_store import BrokerStore
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.follower._rebuilds import Rebuilds
 from odradek.log._remote.remote_logs import RemoteLogs
-from odradek.log._remote.store import Store
 
 
 class Tiering:
     """The store, the manifests read from it, and the current settings."""
 
-    def __init__(self, config: KafkaConfig, store: Store, cluster_id: str) -> None:
+    def __init__(self, config: KafkaConfig, store: BrokerStore, cluster_id: str) -> None:
         self._config = config
         self.settings = TieringSettings.of(config)
         """Lock-free: replaced in one step when a dynamic config changes."""
-        self.listeners: list[Callable[[TieringSettings], None]] = []
-        """Called with the new settings, for parts that have copied a value."""
         self.rebuilds: Rebuilds | None = None
-        self.check_store: Callable[[], None] = lambda: None
-        """Blocks, and raises `StoreError` if the store does not work."""
         self.problem: Callable[[], str | None] = lambda: None
         """What is wrong with the store or the tasks, for health checks. Does not block."""
-        self.store = CountedStore(store)
+        self.store = store
         self.remote_logs = RemoteLogs(self.store, cluster_id, self.settings.index_cache_bytes)
 
     def reconfigure(self) -> None:
         """A dynamic config has changed."""
-        settings = self.settings = TieringSettings.of(self._config)
-        self.remote_logs.reader.index_cache_bytes = settings.index_cache_bytes
-        for listener in self.listeners:
-            listener(settings)
+        self.settings = TieringSettings.of(self._config)
+        self.remote_logs.reader.index_cache_bytes = self.settings.index_cache_bytes

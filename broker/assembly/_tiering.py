@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from functools import partial
 
+from odradek.broker._tiering.broker_store import BrokerStore
 from odradek.broker._tiering.deleted_topics import DeletedTopics
 from odradek.broker._tiering.follower_rebuilds import MAX_THREADS, METERS, FollowerRebuilds
 from odradek.broker._tiering.jobs import JobPool
-from odradek.broker._tiering.probed_store import ProbedStore
 from odradek.broker._tiering.read_metrics import ReadMetrics
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.remote_reads import RemoteReads
@@ -44,14 +44,13 @@ _STOP_MS = 1_000
 def open_tiering(context: BrokerContext, scheduler: Scheduler, started: Started, store: Store | None = None) -> Tiering:
     """`store` takes the place of the configured one. Raises `ConfigError`, but not for a store that is down."""
     name = f"{context.cluster_id}-{context.broker_id}"
-    probed = ProbedStore(_configured(context.config) if store is None else store, name, context.clock)
+    probed = BrokerStore(_configured(context.config) if store is None else store, name, context.clock)
     started.add("remote store", probed.close)
     try:
         probed.probe_at_start(scheduler)
     except UnsuitableStore as error:
         raise ConfigError(f"{SETTING} cannot be honoured: {error}") from None
     tiering = Tiering(context.config, probed, context.cluster_id)
-    tiering.check_store = probed.check
     tiering.rebuilds = _start_rebuilds(context, tiering, started)
     return tiering
 
@@ -128,7 +127,7 @@ def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Starte
     def check_store() -> Iterator[float]:
         """Idle partitions make no request, and would not notice a store that has failed."""
         with checks.attempt():
-            tiering.check_store()
+            tiering.store.check()
         tasks.expirers.schedule(check_store, checks.delay_ms if checks.problem else max(checks.delay_ms, _CHECK_MS))
         yield from ()
 

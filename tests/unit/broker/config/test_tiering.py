@@ -5,7 +5,7 @@ from contextlib import nullcontext
 
 import pytest
 
-from odradek.broker._tiering.probed_store import ProbedStore
+from odradek.broker._tiering.broker_store import BrokerStore
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker.config.honoured import warnings
@@ -98,9 +98,8 @@ def test_a_pool_without_a_size_takes_the_common_one():
 
 
 def test_dynamic_values_reach_the_parts():
-    given, told = config(ON), []
-    tiering = Tiering(given, MemoryStore(), "cluster")
-    tiering.listeners.append(told.append)
+    given = config(ON)
+    tiering = Tiering(given, BrokerStore(MemoryStore(), "broker", ManualClock()), "cluster")
     changes = {
         "remote.fetch.max.wait.ms": "1",
         "remote.log.index.file.cache.total.size.bytes": "2",
@@ -109,7 +108,7 @@ def test_dynamic_values_reach_the_parts():
     }
     given.use_dynamic({}, changes)
     tiering.reconfigure()
-    (now,) = told
+    now = tiering.settings
     assert (now.fetch_max_wait_ms, tiering.remote_logs.reader.index_cache_bytes) == (1, 2)
     assert (now.copy_quota.bytes_per_second, now.fetch_quota.bytes_per_second) == (3, 4)
 
@@ -133,14 +132,14 @@ class Unconditional(MemoryStore):
 
 def test_a_store_without_conditional_writes_is_refused_at_the_start():
     with pytest.raises(UnsuitableStore):
-        ProbedStore(Unconditional(), "broker", ManualClock()).probe_at_start(AtOnce())
+        BrokerStore(Unconditional(), "broker", ManualClock()).probe_at_start(AtOnce())
 
 
 @pytest.mark.parametrize("kind", [MemoryStore, Unconditional])
 def test_a_store_that_was_down_at_the_start_is_probed_before_the_first_write(kind, caplog):
     store = kind()
     store.fail("delete", times=2)
-    probed = ProbedStore(store, "broker", ManualClock())
+    probed = BrokerStore(store, "broker", ManualClock())
     probed.probe_at_start(AtOnce())
     assert "starting without the remote store" in caplog.text
     if kind is MemoryStore:

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.broker._tiering.broker_store import BrokerStore
 from odradek.broker._tiering.read_metrics import ReadMetrics
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.remote_reads import RemoteReads
@@ -50,7 +51,7 @@ class TieredBroker(LeadingBroker):
     def __init__(self, directory, partitions=1, **settings):
         super().__init__(directory)
         self.store, self.chance, self.jobs = MemoryStore(), SeededChance(1), []
-        self.tiering = Tiering(self.manager.config, self.store, "cluster")
+        self.tiering = Tiering(self.manager.config, BrokerStore(self.store, "broker", self.clock), "cluster")
         self.logs = self.tiering.remote_logs
         self.set(**settings)
         self.pool = ReaderPool(

@@ -1,10 +1,14 @@
-"""A store that takes no write until it has passed the probe, so that a broker can start while the store is down."""
+"""The store as a broker uses it.
+
+It takes no write until it has passed the probe, so that a broker can start while the store is down. Every download
+counts towards `remote.log.manager.fetch.max.bytes.per.second` and the metrics.
+"""
 
 from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 
 from odradek.log._remote.probe import UnsuitableStore, probe
@@ -17,10 +21,12 @@ logger = logging.getLogger("broker.tiering")
 START_WAIT_MS = 5_000
 
 
-class ProbedStore:
+class BrokerStore:
     """See `Store`. `name` is that of the probe's object."""
 
     def __init__(self, store: Store, name: str, clock: Clock) -> None:
+        self.on_download: Callable[[str, int], None] = lambda key, size: None
+        """Told the key and the size, on the thread that has read it."""
         self._store = store
         self._name = name
         self._clock = clock
@@ -79,10 +85,14 @@ class ProbedStore:
         return self._store
 
     def get(self, key: str) -> Stored:
-        return self._store.get(key)
+        stored = self._store.get(key)
+        self.on_download(key, len(stored.data))
+        return stored
 
     def get_range(self, key: str, start: int, length: int) -> bytes | memoryview:
-        return self._store.get_range(key, start, length)
+        data = self._store.get_range(key, start, length)
+        self.on_download(key, len(data))
+        return data
 
     def put(self, key: str, data: bytes | bytearray | memoryview) -> None:
         self._writable().put(key, data)
