@@ -307,49 +307,21 @@ class LogCleaner:
     # ---- metrics
 
     def _register_metrics(self) -> None:
-        gauge, stats, facts = self._metrics.gauge, self._last_stats, self.manager
+        stats, manager = self._last_stats.values(), self.manager
+        gauge = partial(self._metrics.gauge, "kafka.log", "LogCleaner")
         gauge(
-            "kafka.log",
-            "LogCleaner",
-            "max-buffer-utilization-percent",
-            lambda: int(100 * max((s.buffer_utilization for s in stats.values()), default=0.0)),
+            "max-buffer-utilization-percent", lambda: int(100 * max((s.buffer_utilization for s in stats), default=0))
         )
-        gauge("kafka.log", "LogCleaner", "cleaner-recopy-percent", self._recopy_percent)
-        gauge(
-            "kafka.log",
-            "LogCleaner",
-            "max-clean-time-secs",
-            lambda: int(max((s.elapsed_seconds for s in stats.values()), default=0.0)),
-        )
-        gauge(
-            "kafka.log",
-            "LogCleaner",
-            "max-compaction-delay-secs",
-            lambda: facts.facts.max_compaction_delay_ms // 1000,
-        )
-        gauge("kafka.log", "LogCleaner", "DeadThreadCount", lambda: self.dead_threads)
-        gauge("kafka.log", "LogCleanerManager", "max-dirty-percent", lambda: int(100 * facts.facts.max_dirty_ratio))
-        gauge(
-            "kafka.log",
-            "LogCleanerManager",
-            "time-since-last-run-ms",
-            lambda: self._clock.wall_ms() - facts.facts.last_run_ms,
-        )
+        gauge("cleaner-recopy-percent", self._recopy_percent)
+        gauge("max-clean-time-secs", lambda: int(max((s.elapsed_seconds for s in stats), default=0.0)))
+        gauge("max-compaction-delay-secs", lambda: manager.facts.max_compaction_delay_ms // 1000)
+        gauge("DeadThreadCount", lambda: self.dead_threads)
+        gauge = partial(self._metrics.gauge, "kafka.log", "LogCleanerManager")
+        gauge("max-dirty-percent", lambda: int(100 * manager.facts.max_dirty_ratio))
+        gauge("time-since-last-run-ms", lambda: self._clock.wall_ms() - manager.facts.last_run_ms)
         for log_dir in self._log_dirs():
-            gauge(
-                "kafka.log",
-                "LogCleanerManager",
-                "uncleanable-partitions-count",
-                lambda log_dir=log_dir: facts.uncleanable_count(log_dir),  # type: ignore[misc]
-                logDirectory=log_dir,
-            )
-            gauge(
-                "kafka.log",
-                "LogCleanerManager",
-                "uncleanable-bytes",
-                lambda log_dir=log_dir: facts.uncleanable_bytes(log_dir),  # type: ignore[misc]
-                logDirectory=log_dir,
-            )
+            gauge("uncleanable-partitions-count", partial(manager.uncleanable_count, log_dir), logDirectory=log_dir)
+            gauge("uncleanable-bytes", partial(manager.uncleanable_bytes, log_dir), logDirectory=log_dir)
 
     def _recopy_percent(self) -> float:
         read = sum(s.bytes_read for s in self._last_stats.values())
