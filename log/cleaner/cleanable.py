@@ -62,9 +62,7 @@ def cleanable_offsets(log: PartitionLog, checkpoint: int | None, now_ms: int) ->
     limit = min(log.last_stable_offset, active)
     lag = log.config.min_compaction_lag_ms
     if lag > 0:
-        for segment in log.local.segments.from_floor(first_dirty):
-            if segment.base_offset >= active:
-                break
+        for segment in log.local.segments.between(first_dirty, active):
             if segment.largest_timestamp > now_ms - lag:
                 limit = min(limit, segment.base_offset)
                 break
@@ -96,14 +94,9 @@ def log_to_clean(log: PartitionLog, offsets: OffsetsToClean, now_ms: int) -> Log
 
 def _compaction_delay(log: PartitionLog, first_dirty: int, now_ms: int) -> int:
     """How far the oldest dirty record has passed `max.compaction.lag.ms`; 0 if it has not."""
-    active = log.active_segment.base_offset
-    earliest: int | None = None
-    for segment in log.local.segments.from_floor(first_dirty):
-        if segment.base_offset >= active:
-            break
-        timestamp = segment.load_first_batch_timestamp()
-        if timestamp > 0 and (earliest is None or timestamp < earliest):
-            earliest = timestamp
+    dirty = log.local.segments.between(first_dirty, log.active_segment.base_offset)
+    timestamps = (segment.load_first_batch_timestamp() for segment in dirty)
+    earliest = min((each for each in timestamps if each > 0), default=None)
     if earliest is None:
         return 0
     return max(0, now_ms - log.config.max_compaction_lag_ms - earliest)

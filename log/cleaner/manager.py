@@ -145,12 +145,7 @@ class CleanerManager:
         Returns when no thread touches the log. Raises LogError when that takes longer than `timeout_ms`.
         """
         with self._changed:
-            state = self._states.get(tp)
-            if state is None:
-                self._states[tp] = 1
-                return
-            if isinstance(state, int):
-                self._states[tp] = state + 1
+            if self.pause_if_idle(tp):
                 return
             self._states[tp] = ABORTED
             deadline = None if timeout_ms is None else self._clock.monotonic_ms() + timeout_ms

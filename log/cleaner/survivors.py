@@ -118,12 +118,9 @@ class RetentionRules:
             keep_empty = self._is_last_of_producer(batch)
         else:  # it stands for offsets that were given up, and may be the log's last batch
             keep_empty = not batch.record_count and batch.last_offset >= self.removable_below
-        if discard and not keep_empty:
-            self.stats.messages_read += max(0, batch.record_count)
-            return None
         if discard:
             self.stats.messages_read += max(0, batch.record_count)
-            return empty_batch(batch)
+            return empty_batch(batch) if keep_empty else None
         tombstones = False
         if batch.is_control:
             flags = bytearray([1]) * len(flags)
