@@ -13,24 +13,16 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import takewhile
 
+from odradek.log.cleaner.survivors import empty_batch
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_records import parse_batch
 from odradek.log.partition._producer_replay import load_producers, producers_before, stored_producers
 from odradek.log.partition._segment_check import SegmentCheck
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_state import ProducerStateEntry
-from odradek.log.records.batch import (
-    HEADER_SIZE,
-    NO_LEADER_EPOCH,
-    NO_PRODUCER_EPOCH,
-    NO_PRODUCER_ID,
-    NO_SEQUENCE,
-    NO_TIMESTAMP,
-    RecordBatch,
-    write_header,
-)
+from odradek.log.records.batch import NO_LEADER_EPOCH, NO_TIMESTAMP, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.record import ControlType, EndTxnMarker, _marker_of, build_end_txn_marker
+from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, _marker_of, build_end_txn_marker
 
 Batch = RecordBatch | LegacyBatch
 
@@ -139,23 +131,9 @@ class _Outcomes:
         )
 
     def _empty_batch(self, offset: int) -> RecordBatch:
-        header = bytearray(HEADER_SIZE)
-        write_header(
-            header,
-            0,
-            base_offset=offset,
-            size=HEADER_SIZE,
-            partition_leader_epoch=self._epoch_at(offset),
-            attributes=0,
-            last_offset_delta=0,
-            base_timestamp=NO_TIMESTAMP,
-            max_timestamp=NO_TIMESTAMP,
-            producer_id=NO_PRODUCER_ID,
-            producer_epoch=NO_PRODUCER_EPOCH,
-            base_sequence=NO_SEQUENCE,
-            record_count=0,
-        )
-        return RecordBatch(header)
+        builder = BatchBuilder(base_offset=offset, partition_leader_epoch=self._epoch_at(offset))
+        builder.append(NO_TIMESTAMP, None, None)
+        return RecordBatch(empty_batch(RecordBatch(builder.build())))
 
     def _epoch_at(self, offset: int) -> int:
         epoch = self._log.leader_epoch_cache.epoch_at(offset)
