@@ -10,6 +10,7 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from hashlib import md5
 from heapq import merge
 from itertools import chain, islice
@@ -97,12 +98,7 @@ def proves_loss(log: PartitionLog, start: int, gaps: Sequence[range], theirs: Ca
 
     A cleaning goes from the start of the log, and keeps the newest committed record of each key. Raises `OSError`.
     """
-
-    def own() -> _Batches:
-        for segment in log.local.segments.from_floor(start):
-            found = (each.batch for each in intact_in(segment.records, segment.base_offset))
-            yield from (batch for batch in found if batch.last_offset >= start)
-
+    own = partial(batches_from, log, start)
     digests = set[bytes]()
     for offset, key in islice(chain.from_iterable(map(_keys, own())), _RECORDS_PER_PASS):
         if offset >= gaps[-1].start:
@@ -112,6 +108,13 @@ def proves_loss(log: PartitionLog, start: int, gaps: Sequence[range], theirs: Ca
         digests.add(digest)
     aborted = _aborted(merge(own(), theirs(), key=attrgetter("last_offset")))
     return next(lacking_offsets(theirs(), own, aborted, range(start, log.log_end_offset)), None) is not None
+
+
+def batches_from(log: PartitionLog, offset: int) -> Iterator[RecordBatch | LegacyBatch]:
+    """The intact batches that end at or above `offset`. Raises `OSError`."""
+    for segment in log.local.segments.from_floor(offset):
+        found = (each.batch for each in intact_in(segment.records, segment.base_offset))
+        yield from (batch for batch in found if batch.last_offset >= offset)
 
 
 def _keys(batch: RecordBatch | LegacyBatch) -> Iterator[tuple[int, bytes | None]]:

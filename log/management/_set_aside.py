@@ -18,10 +18,11 @@ from functools import partial
 
 from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64
-from odradek.log.files._batch_scan import BatchScan, Broken, Intact, intact_in
+from odradek.log.files._batch_scan import BatchScan, Broken
 from odradek.log.files._read_errors import read_at
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import file_names, unlink_if_exists
+from odradek.log.management._lacking_records import batches_from
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import ATTRIBUTES_OFFSET
 
@@ -93,20 +94,13 @@ def _has_returned(log: PartitionLog, name: str) -> bool:
                 if batch.last_offset >= log.log_end_offset or (epoch or -1) > batch.partition_leader_epoch:
                     return False
             else:
-                own = own or _batches_from(log, batch.last_offset)
-                same = next((each.batch for each in own if each.batch.last_offset >= batch.last_offset), None)
+                own = own or batches_from(log, batch.last_offset)
+                same = next((each for each in own if each.last_offset >= batch.last_offset), None)
                 if same is None or same.view != batch.view:
                     return False
         if isinstance(last, Broken):  # its header has the offset, the leader epoch and the checksum
             header = read_at(file.fd, ATTRIBUTES_OFFSET, last.positions.start)
-            found = next(_batches_from(log, int.from_bytes(header[:8])), None)
-            is_one_batch = found is not None and found.batch.size_in_bytes >= len(last.positions)
-            return found is not None and is_one_batch and found.batch.view[:ATTRIBUTES_OFFSET] == header
+            found = next(batches_from(log, int.from_bytes(header[:8])), None)
+            is_one_batch = found is not None and found.size_in_bytes >= len(last.positions)
+            return found is not None and is_one_batch and found.view[:ATTRIBUTES_OFFSET] == header
         return True
-
-
-def _batches_from(log: PartitionLog, offset: int) -> Iterator[Intact]:
-    for segment in log.local.segments.from_floor(offset):
-        yield from (
-            each for each in intact_in(segment.records, segment.base_offset) if each.batch.last_offset >= offset
-        )
