@@ -95,7 +95,7 @@ class OffsetReads:
         try:
             if not may_block:
                 return self._search(log, False, search)
-            return noting_damage(self._views.remote_of(log), partial(self._search, log, True, search))
+            return noting_damage(self._views.logs.of(log), partial(self._search, log, True, search))
         except (StoreError, ApiError) as error:
             raise self._pool.report(log.topic_partition, error) from error
 

@@ -33,17 +33,14 @@ class Views:
     """Thread-safe."""
 
     def __init__(self, logs: RemoteLogs) -> None:
-        self._logs = logs
+        self.logs = logs
         self._lock = threading.Lock()
         self._ends: WeakKeyDictionary[RemoteLog, tuple[object, int]] = WeakKeyDictionary()
         """Comparing the leader epochs takes as long as there are epochs, so a fetch does not repeat it."""
 
-    def remote_of(self, log: PartitionLog) -> RemoteLog:
-        return self._logs.of(log)
-
     def known(self, log: PartitionLog) -> View | None:
         """From the manifest that was last read. Does not block."""
-        remote = self._logs.of(log)
+        remote = self.logs.of(log)
         manifest = remote.manifest
         if manifest is None:
             return None
@@ -61,7 +58,7 @@ class Views:
 
     def refreshed(self, log: PartitionLog, start: int, end: int) -> View:
         """Read the manifest again. Raises `StoreError`, and a retriable `ApiError` if it lacks some of the offsets."""
-        remote = self._logs.of(log)
+        remote = self.logs.of(log)
         noting_damage(remote, remote.refresh)
         view = self.known(log)
         if view is None or not view.covers(max(start, log.log_start_offset), end):

@@ -11,7 +11,6 @@ import errno
 import fcntl
 import hashlib
 import os
-import threading
 import zlib
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -21,7 +20,7 @@ from odradek.log._disk import full_sync
 from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, is_name, names_of, names_of_prefix
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import write_fully
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 _OWN_FOLDER = ".odradek"
 _TEMPORARY = "writing-"
@@ -180,7 +179,6 @@ class FolderStore:
     def _locked(self, key: str) -> Iterator[None]:
         path = self._own / f"lock-{zlib.crc32(key.encode()) % _LOCKS}"
         deadline = self._clock.monotonic_ms() + self._timeout_ms
-        pause = threading.Condition()
         while True:
             with _claimed(path, os.O_CREAT) as fd:
                 if fd is not None:
@@ -188,8 +186,7 @@ class FolderStore:
                     return
             if self._clock.monotonic_ms() >= deadline:
                 raise StoreError(f"another writer has held the lock of {key} in {self} for {self._timeout_ms} ms")
-            with pause:
-                self._clock.wait(pause, _LOCK_POLL_MS)
+            pause(self._clock, _LOCK_POLL_MS)
 
     def _rename(self, temporary: Path, path: Path) -> None:
         """Creates the folders, again if another process removes one while it is still empty."""

@@ -124,18 +124,14 @@ class LogMoves:
                 self._metrics.remove_log(source)
             self._table.replace_current(tp)
             self._metrics.add_log(future)
-        self._move_cleaning(tp, source, future)
+        if self._cleaner is not None and source is not None:
+            self._cleaner.move_position(tp, source.parent_dir, future.parent_dir)
+        self.resume_cleaning(tp)
         self._maintenance.checkpoint(future.parent_dir)
         if source is not None:
             self._retire(source)
         logger.info("%s: moved the log to %s", tp, future.directory)
         return future
-
-    def _move_cleaning(self, tp: TopicPartition, source: PartitionLog | None, target: PartitionLog) -> None:
-        if self._cleaner is not None:
-            if source is not None:
-                self._cleaner.move_position(tp, source.parent_dir, target.parent_dir)
-            self._cleaner.resume(tp)
 
     def _retire(self, source: PartitionLog) -> None:
         try:
