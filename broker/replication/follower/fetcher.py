@@ -15,6 +15,8 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
 
 from odradek.broker.config.versions import MetadataVersion
 from odradek.broker.replication._repair.peers import NO_ANSWER
@@ -46,6 +48,8 @@ from odradek.timer.news import News, of_error
 from odradek.timer.worker import Worker, Workers
 
 logger = logging.getLogger("broker.replication.follower.fetcher")
+
+T = TypeVar("T")
 
 LATEST, EARLIEST = -1, -2
 SHUTDOWN_MS = 30_000
@@ -252,42 +256,34 @@ class ReplicaFetcher:
                 else:
                     self._truncate_one(tp, state, EpochEndOffset(-1, -1))
         if compared:
-            self._compare(compared)
-        if not asked:
-            return
-        answers: Mapping[TopicPartition, EpochEndOffset | ErrorCode]
-        try:
-            answers = self._leader.epoch_end_offsets(asked)
-        except NO_ANSWER as error:
-            self._log_failure("requesting leader epoch end offsets", error)
-            answers = dict.fromkeys(asked, ErrorCode.NETWORK_EXCEPTION)
-        with self._lock:
-            for tp, answer in answers.items():
-                state_now = self._states.get(tp)
-                if state_now is None or state_now.current_leader_epoch != asked[tp][0]:
-                    continue
-                if isinstance(answer, EpochEndOffset):
-                    self._truncate_one(tp, state_now, answer)
-                elif answer is ErrorCode.FENCED_LEADER_EPOCH:
-                    self._on_fenced(tp, asked[tp][0])
-                else:
-                    self._delay(tp)
+            self._ask("listing offsets", partial(self._leader._offsets, compared, EARLIEST), compared, self._restore)
+            self._worker.wake()
+        if asked:
+            request = partial(self._leader.epoch_end_offsets, asked)
+            epochs = {tp: current for tp, (current, _) in asked.items()}
+            self._ask("requesting leader epoch end offsets", request, epochs, self._truncate_one)
 
-    def _compare(self, asked: Mapping[TopicPartition, int]) -> None:
-        answers: Mapping[TopicPartition, int | ErrorCode] = {}
+    def _ask(
+        self,
+        what: str,
+        request: Callable[[], Mapping[TopicPartition, T | ErrorCode]],
+        epochs: Mapping[TopicPartition, int],
+        use: Callable[[TopicPartition, PartitionFetchState, T], None],
+    ) -> None:
+        """Ask the leader without the lock, and `use` the answers for the partitions that are still in their epochs."""
         try:
-            answers = self._leader._offsets(asked, EARLIEST)
+            answers = request()
         except NO_ANSWER as error:
-            self._log_failure("listing offsets", error)
+            self._log_failure(what, error)
+            answers = {}
         with self._lock:
-            for tp, epoch in asked.items():
+            for tp, epoch in epochs.items():
                 state, answer = self._states.get(tp), answers.get(tp, ErrorCode.NETWORK_EXCEPTION)
                 if state is not None and state.current_leader_epoch == epoch:
                     with self._asking_leader(tp, epoch):
                         if isinstance(answer, ErrorCode):
                             raise ApiError(answer)
-                        self._restore(tp, state, answer)
-        self._worker.wake()
+                        use(tp, state, answer)
 
     def _restore(self, tp: TopicPartition, state: PartitionFetchState, leader_start: int) -> None:
         partition, log = self._partition(tp)
@@ -379,7 +375,7 @@ class ReplicaFetcher:
         if state.current_leader_epoch != asked.current_leader_epoch:
             return
         try:
-            self._apply_one(tp, asked, answer, state)
+            self._apply_one(tp, answer, state)
         except (CorruptRecordError, InvalidRecordError) as error:
             if self._failures.is_new(tp, (asked.fetch_offset, str(error))):
                 logger.error("%s: invalid records at offset %d: %s", tp, asked.fetch_offset, error)
@@ -390,9 +386,7 @@ class ReplicaFetcher:
             logger.exception("%s: cannot append the records fetched at offset %d", tp, asked.fetch_offset)
             self._mark_failed(tp)
 
-    def _apply_one(
-        self, tp: TopicPartition, asked: FetchPartitionData, answer: PartitionData, state: PartitionFetchState
-    ) -> None:
+    def _apply_one(self, tp: TopicPartition, answer: PartitionData, state: PartitionFetchState) -> None:
         if not answer.error_code:
             diverging = answer.diverging_epoch
             if diverging.epoch >= 0:
@@ -408,7 +402,7 @@ class ReplicaFetcher:
         elif error is ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE and self._rebuilds is not None:
             self._begin_rebuild(tp, state, self._rebuilds, answer.high_watermark)
         elif error is ErrorCode.FENCED_LEADER_EPOCH:
-            self._on_fenced(tp, asked.current_leader_epoch)
+            self._on_fenced(tp, state.current_leader_epoch)
         elif error is ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE:
             if self._failures.is_new(tp, error):
                 logger.error("%s: the next records are in the remote store, and this broker has none", tp)
@@ -577,15 +571,9 @@ class ReplicaFetcher:
         self._lags.remove((tp,))
         self._failed.add(tp)
 
-    def _on_fenced(self, tp: TopicPartition, asked_epoch: int) -> None:
-        state = self._states.get(tp)
-        if state is None:
-            return
-        if state.current_leader_epoch == asked_epoch:
-            logger.info("%s: epoch %d is fenced; waiting for the controller", tp, asked_epoch)
-            self._mark_failed(tp)
-        else:
-            self._delay(tp)
+    def _on_fenced(self, tp: TopicPartition, epoch: int) -> None:
+        logger.info("%s: epoch %d is fenced; waiting for the controller", tp, epoch)
+        self._mark_failed(tp)
 
     def _log_failure(self, what: str, error: BaseException) -> None:
         if not self._worker.is_stopping and self._failures.is_new(what, of_error(error)):
