@@ -78,6 +78,7 @@ class _Part:
     """Those that the controller takes a report of."""
     leaders: list[Partition] = field(default_factory=list)
     newly_led: list[Partition] = field(default_factory=list)
+    """Those of the `leaders` that this broker has not led before."""
     is_alone: bool = False
 
 
@@ -179,8 +180,8 @@ class RoleChanges:
             errors[(topic_id, tp)] = change if isinstance(change, ErrorCode) else ErrorCode.NONE
             if isinstance(change, _Change):
                 (leaders if self._leads(change) else followers).append(change)
-        part.leaders, part.newly_led = self._make_leaders(leaders, errors)
-        new_followers = self._make_followers(followers, errors, takes_reports)
+        self._make_leaders(part, leaders)
+        new_followers = self._make_followers(part, followers)
         manager.log_dir_moves.go_on(change.partition for change in [*leaders, *followers])
         manager.fetchers.shutdown_idle_threads()
         on_leadership_change(part.leaders, new_followers)
@@ -254,31 +255,23 @@ class RoleChanges:
             manager.fetchers.update_topic_ids({tp: topic_id if has_id else None})
         return ErrorCode.NONE
 
-    def _make_leaders(
-        self, changes: list[_Change], errors: dict[tuple[bytes, TopicPartition], ErrorCode]
-    ) -> tuple[list[Partition], list[Partition]]:
-        """The partitions that this broker leads now, and which of these it has not led before."""
-        manager = self._manager
-        manager.fetchers.remove([change.partition.topic_partition for change in changes])
-        done, newly = [], []
+    def _make_leaders(self, part: _Part, changes: list[_Change]) -> None:
+        self._manager.fetchers.remove([change.partition.topic_partition for change in changes])
         for partition, state, topic_id in changes:
             try:
                 if partition.make_leader(state, topic_id):
-                    newly.append(partition)
-                done.append(partition)
+                    part.newly_led.append(partition)
+                part.leaders.append(partition)
             except Exception as error:
-                errors[(topic_id, partition.topic_partition)] = self._take_out(partition.topic_partition, error)
-        return done, newly
+                part.errors[(topic_id, partition.topic_partition)] = self._take_out(partition.topic_partition, error)
 
-    def _make_followers(
-        self, changes: list[_Change], errors: dict[tuple[bytes, TopicPartition], ErrorCode], takes_reports: bool
-    ) -> list[Partition]:
+    def _make_followers(self, part: _Part, changes: list[_Change]) -> list[Partition]:
         manager = self._manager
         fetch_again: list[Partition] = []
         done = []
         for partition, state, topic_id in changes:
             # A log that is reported for an election must stop changing.
-            is_compared = takes_reports and state.leader == NO_LEADER and len(state.replicas) > 1
+            is_compared = part.takes_reports and state.leader == NO_LEADER and len(state.replicas) > 1
             try:
                 if state.leader == manager.broker_id:
                     partition.ensure_log(state, topic_id)  # in its old epoch, in case a later controller insists
@@ -291,7 +284,7 @@ class RoleChanges:
                     logger.info("%s: leader %d is not known to be alive", partition.topic_partition, state.leader)
                     partition.ensure_log(state, topic_id)
             except Exception as error:
-                errors[(topic_id, partition.topic_partition)] = self._take_out(partition.topic_partition, error)
+                part.errors[(topic_id, partition.topic_partition)] = self._take_out(partition.topic_partition, error)
         manager.fetchers.remove([partition.topic_partition for partition in fetch_again])
         for partition in fetch_again:
             manager.delayed.check_produce_and_fetch(partition.topic_partition)

@@ -142,13 +142,10 @@ class Partition:
     def make_leader(self, state: LeaderAndIsrPartitionState, topic_id: bytes) -> bool:
         """Become leader in the epoch of `state`. Returns whether this broker was not leader before."""
         with self.lock:
-            if state.partition_epoch < self.partition_epoch:
-                self._log_stale(state)
+            if not self._begin_change(state):
                 return False
             was_leader = self.is_leader
             is_new_epoch = state.leader_epoch > self.leader_epoch
-            self.controller_epoch = state.controller_epoch
-            self._use_assignment(state)
             self.take(IsrEvent.LEADS, _told(state, LeaderRecoveryState.RECOVERED))
             local = self.environment.broker_id
             for broker_id in list(self.remote_replicas):
@@ -201,12 +198,9 @@ class Partition:
         Without a leader the log stays as it is, to be compared with the others.
         """
         with self.lock:
-            if state.partition_epoch < self.partition_epoch:
-                self._log_stale(state)
+            if not self._begin_change(state):
                 return False
             is_new_epoch = state.leader_epoch > self.leader_epoch
-            self.controller_epoch = state.controller_epoch
-            self._use_assignment(state)
             self.take(IsrEvent.FOLLOWS, _told(state, LeaderRecoveryState(state.leader_recovery_state)))
             self.remote_replicas.clear()
             log = self._ensure_log(topic_id, is_new=state.is_new)
@@ -242,10 +236,19 @@ class Partition:
         with self.lock:
             self._ensure_log(topic_id, is_new=state.is_new)
 
-    def _use_assignment(self, state: LeaderAndIsrPartitionState) -> None:
+    def _begin_change(self, state: LeaderAndIsrPartitionState) -> bool:
+        """Take over what holds for either role. False, changing nothing, if `state` is outdated."""
+        if state.partition_epoch < self.partition_epoch:
+            logger.info(
+                "%s: ignoring a leader or follower change: its partition epoch %d is older than %d",
+                self.topic_partition, state.partition_epoch, self.partition_epoch,
+            )  # fmt: skip
+            return False
+        self.controller_epoch = state.controller_epoch
         self.assignment = shared(tuple(state.replicas))
         self.adding_replicas = shared(tuple(state.adding_replicas))
         self.removing_replicas = shared(tuple(state.removing_replicas))
+        return True
 
     def _ensure_log(self, topic_id: bytes, *, is_new: bool) -> PartitionLog:
         if self.log is None:
@@ -279,12 +282,6 @@ class Partition:
             self.take(IsrEvent.CLEARED)
             self.replica.take(events.Cleared())
             self.remote_replicas.clear()
-
-    def _log_stale(self, state: LeaderAndIsrPartitionState) -> None:
-        logger.info(
-            "%s: ignoring a leader or follower change: its partition epoch %d is older than %d",
-            self.topic_partition, state.partition_epoch, self.partition_epoch,
-        )  # fmt: skip
 
     # ------------------------------------------------------------------ appends
 
