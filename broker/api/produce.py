@@ -108,4 +108,6 @@ def check_partitions(call: Call[ProduceRequest]) -> tuple[dict[TopicPartition, A
 
 def respond(call: Call[ProduceRequest], failed: Results, results: Results) -> None:
     """Answer with the results of the appends and of the partitions that failed before."""
+    for result in results.values():
+        call.raw.converted(result.conversion)
     respond_with(call, {**failed, **results})

@@ -102,8 +102,6 @@ def _respond_by_codec(broker: BrokerContext, produce: Produce) -> None:
         names[each.key] = each.name or ""
         results |= {route.tp: appender.result_of(produce.runs[route], produce) for route in each.batches}
     results |= {route.tp: result for route, result in produce.failures.items()}
-    for result in results.values():
-        result.conversion = None  # the admission has counted it
     if call.header.api_version >= TOPIC_IDS_VERSION:
         for topic in call.request.topic_data:  # the metadata may no longer have the id
             topic.name = names.get(topic.topic_id, "")
@@ -111,47 +109,43 @@ def _respond_by_codec(broker: BrokerContext, produce: Produce) -> None:
 
 
 def respond_with(call: Call[ProduceRequest], results: Results) -> None:
-    """Respond with a result for each partition of the request, whose topics have their names."""
-    request = call.request
+    """Respond with a result for each partition of the request, whose topics have their names.
+
+    Each topic and each partition appears once, whatever the request repeats: of a partition's batches the last was
+    taken.
+    """
+    request, version = call.request, call.header.api_version
     if request.acks == 0:
-        for result in results.values():
-            call.raw.converted(result.conversion)
         if any(result.error is not _NONE for result in results.values()):
             call.close_connection(_answer_of(results))
         else:
             call.respond(None)
         return
-    topics = []
-    leaders: set[int] | None = None
+    topics: dict[tuple[str, bytes], dict[int, PartitionProduceResponse]] = {}
+    leaders = set()
     for topic in request.topic_data:
         name = topic.name
-        partitions = []
+        answers = topics.setdefault((name, topic.topic_id), {})
         for data in topic.partition_data:
             number = data.index
             result = results[name, number]  # type: ignore[index]  # a plain tuple is an equal key, made faster
-            answer = PartitionProduceResponse(
+            answer = answers[number] = PartitionProduceResponse(
                 index=number,
                 base_offset=result.base_offset,
                 log_append_time_ms=result.log_append_time_ms,
                 log_start_offset=result.log_start_offset,
             )
-            if result.conversion is not None:
-                call.raw.converted(result.conversion)
             if result.error is not _NONE:
-                version = call.header.api_version
                 _set_error(answer, result, version)
                 if result.error is ErrorCode.NOT_LEADER_OR_FOLLOWER and version >= 10:
-                    leader = current_leader(call, TopicPartition(name, number), LeaderIdAndEpoch)
-                    leaders = leaders or set()
-                    leaders.add(leader.leader_id)
-                    answer.current_leader = leader
-            partitions.append(answer)
-        topics.append(TopicProduceResponse(name=name, topic_id=topic.topic_id, partition_responses=partitions))
-    # Of one topic, as nearly always, `partitions` are all that were asked for.
-    if len(topics) != 1 or len(partitions) != len(results):
-        topics = _once(topics)
-    response = ProduceResponse(responses=topics)
-    if leaders is not None:
+                    answer.current_leader = current_leader(call, TopicPartition(name, number), LeaderIdAndEpoch)
+                    leaders.add(answer.current_leader.leader_id)
+    responses = [
+        TopicProduceResponse(name=name, topic_id=topic_id, partition_responses=list(answers.values()))
+        for (name, topic_id), answers in topics.items()
+    ]
+    response = ProduceResponse(responses=responses)
+    if leaders:
         response.node_endpoints = endpoints(call, leaders, NodeEndpoint)
     call.respond(response)
 
@@ -160,18 +154,6 @@ def _answer_of(results: Results) -> ProduceResponse:
     """What acks=0 is not sent, with all that is counted of it."""
     answers = [PartitionProduceResponse(index=tp.partition, error_code=result.error) for tp, result in results.items()]
     return ProduceResponse(responses=[TopicProduceResponse(name="", partition_responses=answers)])
-
-
-def _once(topics: list[TopicProduceResponse]) -> list[TopicProduceResponse]:
-    """Each topic and each partition once, whatever the request repeats: of a partition's batches the last was taken."""
-    merged: dict[tuple[str, bytes], dict[int, PartitionProduceResponse]] = {}
-    for topic in topics:
-        answers = merged.setdefault((topic.name, topic.topic_id), {})
-        answers.update((answer.index, answer) for answer in topic.partition_responses)
-    return [
-        TopicProduceResponse(name=name, topic_id=topic_id, partition_responses=list(answers.values()))
-        for (name, topic_id), answers in merged.items()
-    ]
 
 
 def _set_error(answer: PartitionProduceResponse, result: PartitionAppendResult, version: int) -> None:
