@@ -6,8 +6,6 @@ over the lengths instead, and stops at the bound.
 
 from __future__ import annotations
 
-import struct
-
 from odradek.broker.requests.produce_topics import TOPIC_ID_BYTES, TOPIC_IDS_VERSION
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.produce import ProduceRequest
@@ -16,6 +14,8 @@ from odradek.network.protocol.primitives import decode_unsigned_varint, tag_head
 _FIRST_WITH_TRANSACTIONAL_ID = 3
 _ACKS_AND_TIMEOUT = 2 + 4
 _INDEX = 4
+_STRING, _ARRAY = 2, 4
+"""The bytes of a length, unless the version is flexible. Records have that of an array."""
 MAX_TAGS = 100
 """In one place. None is defined; a request with more is not looked into further."""
 
@@ -28,9 +28,9 @@ def has_more_than(count: int, body: memoryview, version: int) -> bool:
     """
     outline = _Outline(body, flexible=version >= ProduceRequest.FLEXIBLE_VERSION)
     if version >= _FIRST_WITH_TRANSACTIONAL_ID:
-        outline.pass_string()
+        outline.pass_bytes(outline.length(_STRING))
     outline.pass_bytes(_ACKS_AND_TIMEOUT)
-    topics = outline.count()
+    topics = outline.length(_ARRAY)
     left = count - topics
     for _ in range(topics):
         if left < 0:
@@ -38,14 +38,14 @@ def has_more_than(count: int, body: memoryview, version: int) -> bool:
         if version >= TOPIC_IDS_VERSION:
             outline.pass_bytes(TOPIC_ID_BYTES)
         else:
-            outline.pass_string()
-        partitions = outline.count()
+            outline.pass_bytes(outline.length(_STRING))
+        partitions = outline.length(_ARRAY)
         left -= partitions
         if left < 0:
             return True
         for _ in range(partitions):
             outline.pass_bytes(_INDEX)
-            outline.pass_records()
+            outline.pass_bytes(outline.length(_ARRAY))
             left -= outline.pass_tags()
             if left < 0:
                 return True
@@ -64,19 +64,18 @@ class _Outline:
         self.at = 0
 
     def pass_bytes(self, size: int) -> None:
-        self.at += max(size, 0)  # a length of -1 is null
+        self.at += size
         if self.at > len(self.body):
             raise ProtocolError("the Produce request is truncated")
 
-    def count(self) -> int:
-        """An array's, or the length of compact bytes; 0 for null."""
-        return self._compact() if self.flexible else self._number(">i", 4)
-
-    def pass_string(self) -> None:
-        self.pass_bytes(self._compact() if self.flexible else self._number(">h", 2))
-
-    def pass_records(self) -> None:
-        self.pass_bytes(self.count())
+    def length(self, size: int) -> int:
+        """Of a string, an array or records; 0 for null."""
+        if self.flexible:
+            length, self.at = decode_unsigned_varint(self.body, self.at)
+            return max(length - 1, 0)
+        at = self.at
+        self.pass_bytes(size)
+        return max(int.from_bytes(self.body[at : self.at], signed=True), 0)
 
     def pass_tags(self) -> int:
         """How many there are; Kafka's clients send none."""
@@ -88,13 +87,3 @@ class _Outline:
         for _ in range(tags):
             _, _, self.at = tag_header(self.body, self.at, len(self.body))
         return tags
-
-    def _compact(self) -> int:
-        length, self.at = decode_unsigned_varint(self.body, self.at)
-        return max(length - 1, 0)
-
-    def _number(self, layout: str, size: int) -> int:
-        at = self.at
-        self.pass_bytes(size)
-        number: int = struct.unpack_from(layout, self.body, at)[0]
-        return max(number, 0)
