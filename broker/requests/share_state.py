@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import threading
-from functools import partial
+from collections.abc import Callable
 from typing import Any
 
+from odradek.broker.groups.share.gather import gather
 from odradek.broker.requests.cluster_action import require_broker
 from odradek.broker.requests.registry import Call, ErrorForm
 from odradek.broker.share.persister import ShareKey
@@ -30,19 +30,12 @@ def serve(api: StateApi, call: Call[Any]) -> None:
         call.respond(api.response())  # as in Kafka
         return
     partitions = _partitions(request)
-    outcomes: dict[ShareKey, object] = {}
-    lock = threading.Lock()
-
-    def finish(key: ShareKey, outcome: object) -> None:
-        with lock:
-            outcomes[key] = outcome
-            is_complete = len(outcomes) == len(partitions)
-        if is_complete:
-            call.respond(_response(api, {each: outcomes[each] for each in partitions}))
-
     operation = getattr(call.broker.share_coordinator, api.method)
-    for key, data in partitions.items():
-        operation(key, *api.decode_arguments(data), partial(finish, key))
+
+    def start(key: ShareKey, done: Callable[[object], None]) -> None:
+        operation(key, *api.decode_arguments(partitions[key]), done)
+
+    gather(partitions, start, lambda outcomes: call.respond(_response(api, outcomes)))
 
 
 def _partitions(request: Any) -> dict[ShareKey, Any]:
