@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from odradek.broker.replication._leader.append_refusals import refusal_of
+from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
@@ -31,6 +31,15 @@ _NONE: Final = ErrorCode.NONE
 _REPLICATED: Final = True, _NONE
 _PRODUCER_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID})
 """With these errors a producer is told the log start offset, which shows whether retention has removed its records."""
+
+
+def refusal_of(topic: str | None, required_acks: int, internal_topics_allowed: bool) -> ErrorCode | None:
+    """The error of an append that is refused whatever its records are."""
+    if not -1 <= required_acks <= 1:
+        return ErrorCode.INVALID_REQUIRED_ACKS
+    if topic in INTERNAL_TOPICS and not internal_topics_allowed:
+        return ErrorCode.INVALID_TOPIC_EXCEPTION
+    return None
 
 
 class _Write(NamedTuple):
@@ -116,7 +125,7 @@ class LeaderAppender:
                 self.acknowledge(timeout_ms, required_acks, of_write, write.callback)
 
     def append_records(self, tp: TopicPartition, run: Run, sent: Iterable[tuple[Any, Any]]) -> bool:
-        """`_append_run` for senders and their records, which are checked here."""
+        """`append_run` for senders and their records, which are checked here."""
         partition = self._partitions.get(tp)
         run.add(sent, self._log_for(tp, partition))
         return self.append_run(tp, run, partition)

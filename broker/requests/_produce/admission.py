@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from struct import Struct
 from typing import Any, Final, NamedTuple
 
-from odradek.broker.replication._leader.append_refusals import refusal_of
+from odradek.broker.replication._leader_appender import refusal_of
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests._produce.routes import Route, Routes
 from odradek.broker.requests._produce.wire import Parsed
