@@ -1,1 +1,1 @@
-"""What waits for replicas: one delayed operation a file, and their purgatories."""
+"""What waits for replicas: one delayed operation a file, and the queue of deferred checks."""
