@@ -284,7 +284,7 @@ class ResponseWriter:
 
     def flush(self, connection: ServerConnection) -> None:
         """Write what the connection has to send, as far as the peer takes it."""
-        if connection.is_lent:
+        if connection.is_lent or connection.warming is not None:  # `_go_on` or `_warmed` will flush
             return
         status = self._lend(connection, connection.outbox.write, connection.transport, partial(self._go_on, connection))
         if isinstance(status, Exception):

@@ -251,6 +251,29 @@ def test_peer_that_leaves_while_a_range_is_warmed(
     eventually(lambda: released(ranges) == [1, 1], "released")
 
 
+@pytest.mark.parametrize("is_cached_meanwhile", [False, True])
+def test_a_range_is_left_alone_while_it_is_warmed(servers, data, monkeypatch, is_cached_meanwhile):
+    """The beginning of the next request makes the reader flush. The range was then sent, or released twice."""
+    reading, go_on, probes = threading.Event(), threading.Event(), []
+    ranges = [Range(data[0], 0, 20_000)]
+
+    def in_page_cache(fd, position, size):
+        probes.append(position)
+        return is_cached_meanwhile and len(probes) > 1
+
+    monkeypatch.setattr(outbox, "in_page_cache", in_page_cache)
+    monkeypatch.setattr("odradek.network.server.response_writer.read_through", lambda *_: (reading.set(), go_on.wait()))
+    server = servers.start(FetchBroker(ranges), inline=InlineRule({1: None}))
+    client = servers.connect(server)
+    client.send(fetch_frame() + fetch_frame()[:10])
+    assert reading.wait(60)
+    server.remove_listener("PLAINTEXT")
+    while_read = released(ranges)
+    go_on.set()
+    server.shutdown()
+    assert (while_read, released(ranges), probes) == ([0], [1], [0])
+
+
 @pytest.mark.parametrize("is_overdue", [False, True])
 def test_a_follower_whose_range_is_warmed_is_released_only_when_overdue(servers, data, monkeypatch, is_overdue):
     reading, go_on, broker = threading.Event(), threading.Event(), FetchBroker([Range(data[0], 0, 100_000)])
