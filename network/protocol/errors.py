@@ -6,10 +6,10 @@ hand: Kafka's where they go on the wire and clients show or compare them.
 
 from __future__ import annotations
 
-from enum import IntEnum
+from odradek.network.protocol._numbered import Numbered
 
 
-class ErrorCode(IntEnum):
+class ErrorCode(Numbered):
     """A code in a response; an int on the wire."""
 
     retriable: bool
@@ -19,13 +19,10 @@ class ErrorCode(IntEnum):
     message: str
     """What the code means, in a short phrase."""
 
-    def __new__(cls, code: int, flags: str, message: str) -> ErrorCode:
-        member = int.__new__(cls, code)
-        member._value_ = code
-        member.retriable = "R" in flags
-        member.invalid_metadata = "M" in flags
-        member.message = message
-        return member
+    def __init__(self, code: int, flags: str, message: str) -> None:
+        self.retriable = "R" in flags
+        self.invalid_metadata = "M" in flags
+        self.message = message
 
     UNKNOWN_SERVER_ERROR = -1, "", "the broker encountered an unexpected error"
     NONE = 0, "", "no error"

@@ -68,7 +68,7 @@ CIRCLES: list[set[str]] = []
 """Files that reach each other: none."""
 
 PRIVATE = {
-    "network/protocol/errors.py: member._value_",  # how `enum` wants a member with attributes to be made
+    "network/protocol/_numbered.py: member._value_",  # how `enum` wants a member with attributes to be made
     "broker/server.py: os._exit",
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
     "timer/executor.py: sys._current_frames",
