@@ -9,7 +9,8 @@ brought along.
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import cache, partial
 from itertools import repeat
 from typing import Any, Final, TypeAlias
@@ -156,10 +157,25 @@ class _DecoderSource(Source):
             self.read(FIXED_FORMATS[field.kind], target)
         elif field.kind == "struct":
             self.nested(target, field, nullable, path)
-        elif field.kind == "array":
-            self.array(target, field, nullable, path)
         else:
-            self.sized(target, field, nullable, path)
+            count = self.length(nullable, field.kind == "string", path)
+            with self.unless_null(target, nullable, f"{count} < 0"):
+                if field.element is None:
+                    self.content(target, field.kind, count, path)
+                else:
+                    self.elements(target, field.element, count, path)
+
+    @contextmanager
+    def unless_null(self, target: str, nullable: bool, is_null: str) -> Iterator[None]:
+        """Set `target` to None if the condition `is_null` holds; what the body emits is for any other value."""
+        if not nullable:
+            yield
+            return
+        with self.block(f"if {is_null}:"):
+            self.emit(f"{target} = None")
+        with self.block("else:"):
+            yield
+            self.flush()
 
     def nested(self, target: str, field: Field, nullable: bool, path: str) -> None:
         assert field.struct is not None
@@ -173,9 +189,7 @@ class _DecoderSource(Source):
         self.read("b", marker)
         self.flush()
         # A tagged field has an unsigned marker, of which 0 is null; elsewhere it is signed, and null -1.
-        with self.block(f"if {marker} < {0 if field.tag is None else 1}:"):
-            self.emit(f"{target} = None")
-        with self.block("else:"):
+        with self.unless_null(target, nullable, f"{marker} < {0 if field.tag is None else 1}"):
             self.struct(inner, field.struct, path)
             self.flush()
             self.emit(f"{target} = {inner}")
@@ -201,18 +215,8 @@ class _DecoderSource(Source):
         self.emit(f"{count} -= 1")
         return count
 
-    def sized(self, target: str, field: Field, nullable: bool, path: str) -> None:
-        """string, bytes, records"""
-        count = self.length(nullable, field.kind == "string", path)
-        if not nullable:
-            self.content(target, field.kind, count, path)
-            return
-        with self.block(f"if {count} < 0:"):
-            self.emit(f"{target} = None")
-        with self.block("else:"):
-            self.content(target, field.kind, count, path)
-
     def content(self, target: str, kind: str, count: str, path: str) -> None:
+        """string, bytes, records"""
         stop = self.name("q")
         self.emit(f"{stop} = p + {count}")
         with self.block(f"if {stop} > end:"):
@@ -232,18 +236,6 @@ class _DecoderSource(Source):
 
     # arrays
 
-    def array(self, target: str, field: Field, nullable: bool, path: str) -> None:
-        assert field.element is not None
-        count = self.length(nullable, False, path)
-        if not nullable:
-            self.elements(target, field.element, count, path)
-            return
-        with self.block(f"if {count} < 0:"):
-            self.emit(f"{target} = None")
-        with self.block("else:"):
-            self.elements(target, field.element, count, path)
-            self.flush()
-
     def elements(self, target: str, element: Field, count: str, path: str) -> None:
         smallest = minimum_size(element, self.version, self.flexible)
         needed = count if smallest == 1 else f"{count} * {smallest}"
@@ -262,10 +254,9 @@ class _DecoderSource(Source):
             if element.kind == "struct":
                 assert element.struct is not None
                 self.struct(item, element.struct, path)
-                self.flush()
             else:
                 self.field(item, element, path)
-                self.flush()
+            self.flush()
             self.emit(f"{values}.append({item})")
 
 

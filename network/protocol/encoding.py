@@ -10,6 +10,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import cache
 from typing import Any, TypeAlias
 
 from odradek.network.protocol import primitives
@@ -63,10 +64,8 @@ class _EncoderSource(Source):
         self.env[packer] = struct.Struct(">" + letters).pack
         return f"{packer}({', '.join(value for letter, value in run if letter != 'x')})"
 
-    def flush(self, extra: str = "") -> None:
-        """Write the run; `extra` are pad bytes that follow it."""
-        run = self.run + [("x", "")] * len(extra)
-        self.run = []
+    def flush(self) -> None:
+        run, self.run = self.run, []
         if run:
             self.emit(f"{self.out}.append({self.packed(run)})")
 
@@ -96,7 +95,8 @@ class _EncoderSource(Source):
         conditions += [f"not ({self.is_set(f'{var}.{each.slot}', each)})" for each in known]
         run = list(self.run)
         with self.block(f"if {' and '.join(conditions)}:"):
-            self.flush(extra="x")
+            self.write("x", "")  # no tagged fields
+            self.flush()
         self.run = run
         with self.block("else:"):
             self.flush()
@@ -242,11 +242,7 @@ class _EncoderSource(Source):
             self.flush()
 
 
-_DEFAULTS: dict[type[Schema], Schema] = {}
-
-
+@cache
 def _default_struct(cls: type[Schema]) -> Schema:
     """A shared instance of defaults, only ever compared with."""
-    if cls not in _DEFAULTS:
-        _DEFAULTS[cls] = cls()
-    return _DEFAULTS[cls]
+    return cls()
