@@ -8,17 +8,27 @@ error says holds no value of an option, because options are passwords.
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 FLAGS = frozenset({"required", "requisite", "sufficient", "optional"})
 
-_SPACE = re.compile(r"(?:[\x00-\x20]+|/\*.*?(?:\*/|$)|//[^\r\n]*|/[^\r\n]*)+", re.DOTALL)
-_WORD = re.compile(r"[A-Za-z_$\u00a0-\U0010ffff][A-Za-z0-9_$.\-\u00a0-\U0010ffff]*")
+_TOKEN = re.compile(
+    r"""
+      (?P<space> [\x00-\x20]+ | /\*.*?(?:\*/|$) | /[^\r\n]* )
+    | (?P<word> [A-Za-z_$\u00a0-\U0010ffff] [A-Za-z0-9_$.\-\u00a0-\U0010ffff]* )
+      # A string ends at its quote, or unclosed with its line.
+    | " (?P<double> (?: [^"\\\r\n]++ | \\.? )*+ ) "?
+    | ' (?P<single> (?: [^'\\\r\n]++ | \\.? )*+ ) '?
+    | .
+    """,
+    re.DOTALL | re.VERBOSE,
+)
 _PLAIN_KEY = re.compile(r"[A-Za-z][\w.-]*", re.ASCII)
 _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
 _TO_ESCAPE = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n", "\r": r"\r"})
-_OCTAL = re.compile(r"[0-3][0-7]{0,2}|[0-7]{1,2}")
+_ESCAPE = re.compile(r"\\(?:(?P<octal>[0-3][0-7]{0,2}|[0-7]{1,2})|(?P<char>.))", re.DOTALL)
 
 
 class JaasError(ValueError):
@@ -115,23 +125,20 @@ def _module(tokens: _Tokens) -> LoginModule:
 
 class _Tokens:
     def __init__(self, text: str) -> None:
-        self._tokens = list(_tokenize(text))
-        self._at = 0
+        self._tokens = deque(_tokenize(text))
 
     @property
     def at_end(self) -> bool:
-        return self._at == len(self._tokens)
+        return not self._tokens
 
     def peek(self) -> str:
-        return "" if self.at_end else self._tokens[self._at].kind
+        return "" if self.at_end else self._tokens[0].kind
 
     def next(self) -> _Token:
-        token = self._tokens[self._at]
-        self._at += 1
-        return token
+        return self._tokens.popleft()
 
     def name(self, missing: str) -> str:
-        if self.at_end or self.peek() not in ("word", "string"):
+        if self.peek() not in ("word", "string"):
             raise JaasError(missing)
         return self.next().text
 
@@ -142,39 +149,13 @@ class _Tokens:
 
 
 def _tokenize(text: str) -> Iterator[_Token]:
-    at = 0
-    while at < len(text):
-        space = _SPACE.match(text, at)
-        if space is not None:
-            at = space.end()
-            continue
-        char = text[at]
-        if char in "\"'":
-            at, value = _quoted(text, at + 1, char)
-            yield _Token("string", value)
-            continue
-        word = _WORD.match(text, at)
-        if word is not None:
-            at = word.end()
-            yield _Token("word", word[0])
-        else:
-            at += 1
-            yield _Token(char, char)
+    for found in _TOKEN.finditer(text):
+        kind = found.lastgroup or found[0]
+        if kind in ("double", "single"):
+            yield _Token("string", _ESCAPE.sub(_unescaped, found[kind]))
+        elif kind != "space":
+            yield _Token(kind, found[0])
 
 
-def _quoted(text: str, at: int, quote: str) -> tuple[int, str]:
-    """Where the string ends, and what it says. It ends at the quote, or unclosed with its line."""
-    parts = []
-    while at < len(text) and text[at] not in (quote, "\n", "\r"):
-        if text[at] == "\\" and at + 1 < len(text):
-            octal = _OCTAL.match(text, at + 1)
-            if octal is not None:
-                parts.append(chr(int(octal[0], 8)))
-                at = octal.end()
-                continue
-            at += 1
-            parts.append(_ESCAPES.get(text[at], text[at]))
-        else:
-            parts.append(text[at])
-        at += 1
-    return at + (at < len(text) and text[at] == quote), "".join(parts)
+def _unescaped(escape: re.Match[str]) -> str:
+    return chr(int(escape["octal"], 8)) if escape["octal"] else _ESCAPES.get(escape["char"], escape["char"])
