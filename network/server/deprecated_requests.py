@@ -6,10 +6,11 @@ send counts as of `OTHER`.
 
 from __future__ import annotations
 
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from odradek.timer.metrics import Meter, Metrics
+    from odradek.timer.metrics import Metrics
 
 MAX_CLIENTS = 100
 OTHER = ("other", "other")
@@ -22,11 +23,8 @@ class DeprecatedRequests:
     """The meters of one processor; they are the registry's, so several processors count together."""
 
     def __init__(self, metrics: Metrics, group: str, type_: str) -> None:
-        self._metrics = metrics
-        self._group = group
-        self._type = type_
+        self._meter = cache(partial(metrics.meter, group, type_, "DeprecatedRequestsPerSec"))
         self._clients: set[Client] = set()
-        self._meters: dict[tuple[str, int, Client], Meter] = {}
 
     def mark(self, request: str, version: int, client: Client, count: int) -> None:
         if client not in self._clients:
@@ -34,17 +32,8 @@ class DeprecatedRequests:
                 self._clients.add(client)
             else:
                 client = OTHER
-        found = self._meters.get((request, version, client))
-        if found is None:
-            software, software_version = client
-            found = self._metrics.meter(
-                self._group,
-                self._type,
-                "DeprecatedRequestsPerSec",
-                request=request,
-                version=str(version),
-                clientSoftwareName=software,
-                clientSoftwareVersion=software_version,
-            )
-            self._meters[(request, version, client)] = found
-        found.mark(count)
+        software, software_version = client
+        meter = self._meter(
+            request=request, version=str(version), clientSoftwareName=software, clientSoftwareVersion=software_version
+        )
+        meter.mark(count)

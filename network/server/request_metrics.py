@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable
+from functools import cache, partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
@@ -18,7 +19,7 @@ from odradek.network.server.deprecated_requests import DeprecatedRequests
 
 if TYPE_CHECKING:
     from odradek.network.server.request import Request
-    from odradek.timer.metrics import Histogram, Meter, Metrics
+    from odradek.timer.metrics import Histogram, Metrics
 
 RequestLog = Callable[[], "Callable[[Request, int], None] | None"]
 """Who is to be told of finished requests, with the time at which the answer was out; asked at every flush."""
@@ -55,7 +56,6 @@ class RequestMetrics:
     """
 
     def __init__(self, metrics: Metrics, request_log: RequestLog = no_request_log) -> None:
-        self._metrics = metrics
         self._request_log = request_log
         self._log = request_log()
         self.is_logging = self._log is not None
@@ -66,10 +66,9 @@ class RequestMetrics:
         self._converted: defaultdict[tuple[str, ...], list[tuple[int, int] | None]] = defaultdict(list)
         self._grouped = 0
         self._pending: list[tuple[Any, ...]] = []
-        self._histograms: dict[str, tuple[Histogram, ...]] = {}
-        self._rates: dict[tuple[str, int], Meter] = {}
-        self._of_records: dict[str, tuple[Histogram, ...]] = {}
-        self._errors: dict[tuple[int, int], Meter] = {}
+        # Kept, because the registry builds a name and takes a lock for each look-up.
+        self._histograms = cache(partial(_histograms_of, metrics))
+        self._meter = cache(partial(metrics.meter, GROUP, TYPE))
         self._deprecated = DeprecatedRequests(metrics, GROUP, TYPE)
         self.requests = 0
         """Requests counted since the start; like `request_bytes` up to date with the last flush."""
@@ -162,10 +161,10 @@ class RequestMetrics:
         for names, sizes in self._sizes.items():
             self.request_bytes += sum(sizes)
             for name in names:
-                _update_all(self._of(name)[0], sizes)
+                _update_all(self._histograms(name, _HISTOGRAMS)[0], sizes)
                 if name in _WITH_RECORDS:
                     conversions = [conversion or _NO_CONVERSION for conversion in self._converted[names]]
-                    times, memory = self._conversions(name)
+                    times, memory = self._histograms(name, _CONVERSION_HISTOGRAMS)
                     _update_all(times, [time_ns and round(time_ns / _MS) for time_ns, _ in conversions])
                     _update_all(memory, [size for _, size in conversions])
         self._sizes.clear()
@@ -178,44 +177,17 @@ class RequestMetrics:
                 errors[key, code] += count * codes.count(code)
             self.requests += count
             for name in names:
-                for histogram, value in zip(self._of(name)[1:], times, strict=True):
+                for histogram, value in zip(self._histograms(name, _HISTOGRAMS)[1:], times, strict=True):
                     histogram.update(value, count)
-                self._rate(name, version).mark(count)
+                self._meter("RequestsPerSec", request=name, version=str(version)).mark(count)
                 if client is not None:
                     self._deprecated.mark(name, version, client, count)
         for (key, code), count in errors.items():
-            self._error(key, code).mark(count)
+            self._meter("ErrorsPerSec", request=API[key].name, error=ErrorCode.of(code).name).mark(count)
 
-    def _of(self, name: str) -> tuple[Histogram, ...]:
-        found = self._histograms.get(name)
-        if found is None:
-            make = self._metrics.histogram
-            found = tuple(make(GROUP, TYPE, histogram, request=name) for histogram in _HISTOGRAMS)
-            self._histograms[name] = found
-        return found
 
-    def _rate(self, name: str, version: int) -> Meter:
-        found = self._rates.get((name, version))
-        if found is None:
-            found = self._metrics.meter(GROUP, TYPE, "RequestsPerSec", request=name, version=str(version))
-            self._rates[(name, version)] = found
-        return found
-
-    def _conversions(self, name: str) -> tuple[Histogram, ...]:
-        found = self._of_records.get(name)
-        if found is None:
-            make = self._metrics.histogram
-            found = tuple(make(GROUP, TYPE, histogram, request=name) for histogram in _CONVERSION_HISTOGRAMS)
-            self._of_records[name] = found
-        return found
-
-    def _error(self, key: int, code: int) -> Meter:
-        found = self._errors.get((key, code))
-        if found is None:
-            error = ErrorCode.of(code).name
-            found = self._metrics.meter(GROUP, TYPE, "ErrorsPerSec", request=API[key].name, error=error)
-            self._errors[(key, code)] = found
-        return found
+def _histograms_of(metrics: Metrics, request: str, names: tuple[str, ...]) -> tuple[Histogram, ...]:
+    return tuple(metrics.histogram(GROUP, TYPE, name, request=request) for name in names)
 
 
 def _update_all(histogram: Histogram, values: list[int]) -> None:
