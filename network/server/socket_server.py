@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import math
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -36,12 +36,9 @@ _SOCKET_METRICS = "socket-server-metrics"
 _DRAIN_S = 1.0
 _COLD_READ_THREADS = 32
 """Started as needed. Enough that reads which hang on one disk leave some for the others."""
-_PROCESSOR_GAUGES: tuple[tuple[str, str, str, Callable[[Processor], float]], ...] = (
-    ("Processor", "IdlePercent", "networkProcessor", Processor.idle_ratio),
-    ("RequestChannel", "ResponseQueueSize", "processor", lambda processor: processor.response_queue_size),
-)
+_Gauge = Callable[[Processor], float]
 # Attributes of `kafka.server:type=socket-server-metrics,listener=...,networkProcessor=...`.
-_SOCKET_GAUGES: dict[str, Callable[[Processor], float]] = {
+_SOCKET_GAUGES: dict[str, _Gauge] = {
     "connection-count": lambda processor: processor.connection_count,
     "connection-creation-total": lambda processor: processor.connections_made,
     "connection-close-total": lambda processor: processor.connections_made - processor.connection_count,
@@ -64,6 +61,16 @@ class _Plane:
     handlers: HandlerPool
     processors: list[Processor] = field(default_factory=list)
     acceptors: list[Acceptor] = field(default_factory=list)
+
+    def response_queue_size(self) -> int:
+        return sum(processor.response_queue_size for processor in self.processors)
+
+    def expired_sessions(self) -> int:
+        return sum(processor.expired_sessions for processor in self.processors)
+
+    def idle_ratio(self) -> float:
+        ratios = [processor.idle_ratio() for processor in self.processors]
+        return sum(ratios) / len(ratios) if ratios else 1.0
 
 
 class SocketServer:
@@ -121,14 +128,9 @@ class SocketServer:
         self._control = (
             self._make_plane(CONTROL_PLANE, CONTROL_PLANE_QUEUE, 1) if config.control_plane_listener_name else None
         )
+        self._planes = [self._data] if self._control is None else [self._control, self._data]
         self._sockets: dict[str, socket.socket] = {}
-        try:
-            for listener in config.listeners:
-                if listener.port == 0:
-                    self._bind(listener)
-        except BaseException:
-            self._close_sockets()
-            raise
+        self._bind_all(each for each in config.listeners if each.port == 0)
         self._register_metrics()
 
     @property
@@ -143,7 +145,7 @@ class SocketServer:
 
     def processors(self) -> list[Processor]:
         """All of them, for those who look on."""
-        return [processor for plane in self._planes() for processor in plane.processors]
+        return [processor for plane in self._planes for processor in plane.processors]
 
     def bound_port(self, listener: str) -> int:
         """The port that a listener has, or, not bound yet, is configured to have. Raises KeyError."""
@@ -157,21 +159,15 @@ class SocketServer:
 
     def start(self) -> None:
         """Bind what is not bound, and serve. Raises OSError, with nothing left running, when a port cannot be had."""
-        try:
-            for listener in self._config.listeners:
-                if listener.name not in self._sockets:
-                    self._bind(listener)
-        except OSError:
-            self._close_sockets()
-            raise
+        self._bind_all(each for each in self._config.listeners if each.name not in self._sockets)
         self._started = True
         for listener in sorted(self._config.listeners, key=lambda each: not self._is_control(each)):
             self._add_listener(listener)
-        for plane in self._planes():
+        for plane in self._planes:
             plane.handlers.start()
             for processor in plane.processors:
                 processor.start()
-        for plane in self._planes():
+        for plane in self._planes:
             for acceptor in plane.acceptors:
                 acceptor.start()
 
@@ -208,9 +204,7 @@ class SocketServer:
         acceptor.stop()
         self._data.acceptors.remove(acceptor)
         for processor in acceptor.processors:
-            self._data.processors.remove(processor)
-            processor.shutdown()
-            self._remove_gauges(processor)
+            self._remove_processor(processor)
         self._sockets.pop(name).close()
         self._config = replace(self._config, listeners=[each for each in self._config.listeners if each.name != name])
 
@@ -225,7 +219,7 @@ class SocketServer:
 
     def relieve(self, hold: Block | None) -> None:
         """Replace the threads of its event loops and handler pools that a disk has stopped."""
-        for plane in self._planes():
+        for plane in self._planes:
             plane.handlers.relieve(hold)
             for processor in plane.processors[:]:
                 processor.relieve(hold)
@@ -244,7 +238,7 @@ class SocketServer:
         if self._stopped_accepting:
             return
         self._stopped_accepting = True
-        for plane in self._planes():
+        for plane in self._planes:
             for acceptor in plane.acceptors:
                 acceptor.stop()
             for processor in plane.processors:
@@ -261,10 +255,9 @@ class SocketServer:
             return
         self.stop_accepting()
         deadline_ms = self._clock.monotonic_ms() + int(_DRAIN_S * 1000)
-        for plane in self._planes():
-            for processor in plane.processors:
-                processor.wait_drained(max(0, deadline_ms - self._clock.monotonic_ms()) / 1000)
-        for plane in self._planes():
+        for processor in self.processors():
+            processor.wait_drained(max(0, deadline_ms - self._clock.monotonic_ms()) / 1000)
+        for plane in self._planes:
             plane.channel.close(0)  # lets go of a processor that waits for room
             dropped = plane.channel.clear()
             if dropped:
@@ -284,15 +277,9 @@ class SocketServer:
             processor.start()
             processors.append(processor)
         while len(processors) > count:
-            processor = processors.pop()
-            self._data.processors.remove(processor)
-            processor.shutdown()
-            self._remove_gauges(processor)
+            self._remove_processor(processors.pop())
 
     # -- parts ---------------------------------------------------------------------------------------------------
-
-    def _planes(self) -> list[_Plane]:
-        return [self._data] if self._control is None else [self._control, self._data]
 
     def _is_control(self, listener: ListenerConfig) -> bool:
         return listener.name == self._config.control_plane_listener_name
@@ -311,6 +298,15 @@ class SocketServer:
         self._sockets[listener.name] = bind(
             listener, config.socket_listen_backlog_size, config.socket_receive_buffer_bytes
         )
+
+    def _bind_all(self, listeners: Iterable[ListenerConfig]) -> None:
+        """If one cannot be bound, no socket stays open."""
+        try:
+            for listener in listeners:
+                self._bind(listener)
+        except BaseException:
+            self._close_sockets()
+            raise
 
     def _close_sockets(self) -> None:
         for sock in self._sockets.values():
@@ -362,67 +358,45 @@ class SocketServer:
             max_login_ms=config.sasl_login_timeout_ms,
             budget=self._budget,
         )
-        self._add_gauges(processor)
+        for name, tags, value in _gauges_of(processor):
+            self._metrics.gauge(*name, partial(value, processor), **tags)
         return processor
 
-    def _add_gauges(self, processor: Processor) -> None:
-        number = str(processor.id)
-        for type_, gauge, tag, value in _PROCESSOR_GAUGES:
-            self._metrics.gauge(GROUP, type_, gauge, partial(value, processor), **{tag: number})
-        for gauge, value in _SOCKET_GAUGES.items():
-            tags = {"listener": processor.listener.name, "networkProcessor": number}
-            self._metrics.gauge("kafka.server", _SOCKET_METRICS, gauge, partial(value, processor), **tags)
-
-    def _remove_gauges(self, processor: Processor) -> None:
-        number = str(processor.id)
-        for type_, gauge, tag, _ in _PROCESSOR_GAUGES:
-            self._metrics.remove(GROUP, type_, gauge, **{tag: number})
-        for gauge in _SOCKET_GAUGES:
-            tags = {"listener": processor.listener.name, "networkProcessor": number}
-            self._metrics.remove("kafka.server", _SOCKET_METRICS, gauge, **tags)
+    def _remove_processor(self, processor: Processor) -> None:
+        self._data.processors.remove(processor)
+        processor.shutdown()
+        for name, tags, _ in _gauges_of(processor):
+            self._metrics.remove(*name, **tags)
 
     def _close_excess(self) -> None:
         """Have one connection closed of a listener that is not protected."""
-        for plane in self._planes():
-            for processor in plane.processors:
-                if not self.quotas.is_protected(processor.listener.name):
-                    processor.close_excess()
+        for processor in self.processors():
+            if not self.quotas.is_protected(processor.listener.name):
+                processor.close_excess()
 
     def _close_provisional(self) -> None:
         for processor in self.processors():
             processor.close_provisional()
 
     def _register_metrics(self) -> None:
-        gauge = self._metrics.gauge
-        for plane in self._planes():
-            prefix = "" if plane is self._data else "ControlPlane"
-            gauge(GROUP, "RequestChannel", f"{prefix}RequestQueueSize", _size_of(plane.channel))
-            gauge(GROUP, "RequestChannel", f"{prefix}ResponseQueueSize", _responses_of(plane))
-        for prefix, owner in (("", self._data), ("ControlPlane", self._control)):
-            gauge(GROUP, "SocketServer", f"{prefix}NetworkProcessorAvgIdlePercent", _idleness_of(owner))
-            gauge(GROUP, "SocketServer", f"{prefix}ExpiredConnectionsKilledCount", _expired_of(owner))
+        gauge = partial(self._metrics.gauge, GROUP)
+        for prefix, plane in (("", self._data), ("ControlPlane", self._control)):
+            if plane is not None:
+                gauge("RequestChannel", f"{prefix}RequestQueueSize", partial(len, plane.channel))
+                gauge("RequestChannel", f"{prefix}ResponseQueueSize", plane.response_queue_size)
+            idle, expired = (plane.idle_ratio, plane.expired_sessions) if plane else (lambda: math.nan, lambda: 0)
+            gauge("SocketServer", f"{prefix}NetworkProcessorAvgIdlePercent", idle)
+            gauge("SocketServer", f"{prefix}ExpiredConnectionsKilledCount", expired)
         pool = self.memory_pool
-        gauge(GROUP, "SocketServer", "MemoryPoolAvailable", lambda: pool.available if pool else 2**63 - 1)
-        gauge(GROUP, "SocketServer", "MemoryPoolUsed", lambda: pool.used if pool else 0)
+        gauge("SocketServer", "MemoryPoolAvailable", lambda: pool.available if pool else 2**63 - 1)
+        gauge("SocketServer", "MemoryPoolUsed", lambda: pool.used if pool else 0)
 
 
-def _size_of(channel: RequestChannel) -> Callable[[], float]:
-    return lambda: len(channel)
-
-
-def _responses_of(plane: _Plane) -> Callable[[], float]:
-    return lambda: sum(processor.response_queue_size for processor in plane.processors)
-
-
-def _expired_of(plane: _Plane | None) -> Callable[[], float]:
-    return lambda: sum(processor.expired_sessions for processor in plane.processors) if plane else 0
-
-
-def _idleness_of(plane: _Plane | None) -> Callable[[], float]:
-    def mean() -> float:
-        if plane is None:
-            return math.nan
-        ratios = [processor.idle_ratio() for processor in plane.processors]
-        return sum(ratios) / len(ratios) if ratios else 1.0
-
-    return mean
+def _gauges_of(processor: Processor) -> Iterator[tuple[tuple[str, str, str], dict[str, str], _Gauge]]:
+    """The group, type and name of each, its tags, and what reads it."""
+    number = str(processor.id)
+    yield (GROUP, "Processor", "IdlePercent"), {"networkProcessor": number}, Processor.idle_ratio
+    yield (GROUP, "RequestChannel", "ResponseQueueSize"), {"processor": number}, lambda each: each.response_queue_size
+    tags = {"listener": processor.listener.name, "networkProcessor": number}
+    for name, value in _SOCKET_GAUGES.items():
+        yield ("kafka.server", _SOCKET_METRICS, name), tags, value

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 
@@ -223,6 +224,30 @@ def test_network_threads_can_be_added_and_removed(servers: Servers, broker: Echo
         assert client.correlation_id() == number
     with pytest.raises(ValueError, match="requires at least one network thread"):
         server.resize_network_threads(0)
+
+
+@pytest.mark.parametrize("control", [None, "CONTROL"])
+def test_gauges_follow_planes_and_processors(servers, broker, monkeypatch, control):
+    listeners = [ListenerConfig(name, "127.0.0.1", 0) for name in ("PLAINTEXT", "CONTROL")]
+    server = servers.start(broker, listeners=listeners, control_plane_listener_name=control)
+    gauges, read = servers.metrics.gauges, servers.metrics.read
+    monkeypatch.setattr(servers.metrics, "remove", lambda *name, **tags: gauges.pop((*name, *sorted(tags.items()))))
+    at_start = set(gauges)
+    queues = {key[2]: value() for key, value in gauges.items() if key[1] == "RequestChannel" and len(key) == 3}
+    prefixes = ("", "ControlPlane") if control else ("",)
+    assert queues == {f"{prefix}{kind}QueueSize": 0 for prefix in prefixes for kind in ("Request", "Response")}
+    assert math.isnan(read("SocketServer", "ControlPlaneNetworkProcessorAvgIdlePercent")) == (control is None)
+    assert read("SocketServer", "ControlPlaneExpiredConnectionsKilledCount") == 0
+    server.add_listener(ListenerConfig("MORE", "127.0.0.1", 0))
+    assert {(key[1], *key[3:]) for key in gauges.keys() - at_start} == {
+        ("Processor", ("networkProcessor", "2")),
+        ("RequestChannel", ("processor", "2")),
+        ("socket-server-metrics", ("listener", "MORE"), ("networkProcessor", "2")),
+    }
+    server.resize_network_threads(2)
+    server.resize_network_threads(1)
+    server.remove_listener("MORE")
+    assert set(gauges) == at_start
 
 
 def test_shutdown_while_the_channel_is_full(servers: Servers, broker: EchoBroker) -> None:
