@@ -107,9 +107,7 @@ class Processor:
         self._new: Queue[tuple[socket.socket, str]] = Queue(NEW_CONNECTIONS_PER_PROCESSOR)
         self._index = 0
         self._made = 0
-        self._excess = False
-        self._reserve_full = False
-        self._renegotiates = False
+        self._chores: dict[Callable[[], None], None] = {}  # lock-free: any thread adds, only the loop deletes
         self._selector = self._new_selector()
         self._loop.move_to(self._loop.prepare(self._selector))
         self._wake_up = WakeUp()
@@ -139,18 +137,15 @@ class Processor:
 
     def close_excess(self) -> None:
         """Close the least recently used connection if the broker still has too many."""
-        self._excess = True
-        self._wake()
+        self._do_soon(self._table.close_excess)
 
     def close_provisional(self) -> None:
         """Close connections that hold a place reserved for brokers and have had time to show that they are one."""
-        self._reserve_full = True
-        self._wake()
+        self._do_soon(self._table.close_provisional)
 
     def close_negotiated(self) -> None:
         """Close the connections of clients that have named their software."""
-        self._renegotiates = True
-        self._wake()
+        self._do_soon(self._table.close_negotiated)
 
     def drain(self) -> None:
         """Read no more requests."""
@@ -233,6 +228,11 @@ class Processor:
         """Wake the loop. Returns a value that changes from one call to the next while it serves."""
         self._wake()
         return object() if self._stopping else self._wake_ups
+
+    def _do_soon(self, chore: Callable[[], None]) -> None:
+        """Once at the next wake-up, however often it is asked for until then."""
+        self._chores[chore] = None
+        self._wake()
 
     def _wake(self) -> None:
         if not self._woken:
@@ -345,15 +345,9 @@ class Processor:
         self._register_new()
         self._writer.deliver_queued()
         self._reader.memory_available()
-        if self._excess:
-            self._excess = False
-            self._table.close_excess()
-        if self._reserve_full:
-            self._reserve_full = False
-            self._table.close_provisional()
-        if self._renegotiates:
-            self._renegotiates = False
-            self._table.close_negotiated()
+        for chore in self._chores.copy():
+            del self._chores[chore]
+            chore()
         if self._table.draining:
             self._table.drain()
             self._check_drained()
