@@ -12,15 +12,19 @@ see `timer.timer`.
 from collections.abc import Iterator
 from heapq import heappop, heappush
 from itertools import islice
+from typing import Any
 
-from odradek.timer._link import Link
 
+class Entry:
+    """A node of a bucket's ring; tasks are nodes themselves, so that a timer allocates nothing per task.
 
-class Entry(Link):
-    """A node of a bucket's ring; tasks are nodes themselves, so that a timer allocates nothing per task."""
+    `next_link` is None exactly when the entry is in no ring.
+    """
 
-    __slots__ = ("expiration_ms",)
+    __slots__ = ("expiration_ms", "next_link", "prev_link")
 
+    next_link: Any
+    prev_link: Any
     expiration_ms: int
 
 
@@ -182,9 +186,6 @@ def _size(bucket: Bucket, most: int) -> int:
 def _splice(source: Bucket, target: Bucket) -> None:
     """Move all entries of a non-empty ring to the end of another, in O(1)."""
     first, last, tail = source.next_link, source.prev_link, target.prev_link
-    assert first is not None
-    assert last is not None
-    assert tail is not None
     tail.next_link = first
     first.prev_link = tail
     last.next_link = target
