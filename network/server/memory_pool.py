@@ -55,11 +55,7 @@ class MemoryPool:
 
     def would_grant(self) -> bool:
         """Whether a buffer would be granted now; if not, the subscribers will hear when one would."""
-        with self._lock:
-            if self._available <= 0:
-                self._starved = True
-                return False
-            return True
+        return self.try_allocate(0)
 
     def release(self, size: int) -> None:
         with self._lock:
