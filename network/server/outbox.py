@@ -36,7 +36,8 @@ class ShortFile(OSError):
 def in_page_cache(fd: int, position: int, size: int) -> bool:
     """Whether a read of the range would not wait for the disk, as far as probing one byte every MiB tells.
 
-    A file system that cannot tell counts as cached.
+    A file system that cannot tell counts as cached. Unlike the log's `is_cached`, this is asked whenever bytes are
+    about to be sent, also fresh ones, so it must be cheap without `cachestat` too.
     """
     global _probe_supported
     if not _probe_supported or size <= 0:
