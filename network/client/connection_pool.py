@@ -187,6 +187,7 @@ class ConnectionPool:
             connection = self._connect(broker, deadline_ms)
             response = connection.call(ApiVersionsRequest(), _ANSWERED_ALWAYS, self._left(deadline_ms))
         if response.error_code:
+            connection.close()  # the caller may know only its predecessor
             raise UnsupportedVersion(
                 f"ApiVersions request to {broker} failed with {ErrorCode.of(response.error_code).name}"
             )

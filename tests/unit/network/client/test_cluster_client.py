@@ -317,3 +317,11 @@ def test_bootstrap() -> None:
 
 def test_a_listener_name_before_a_bootstrap_address_is_ignored():
     assert parse_bootstrap("PLAINTEXT://a:1,SASL_SSL://[::1]:2") == parse_bootstrap("a:1,[::1]:2")
+
+
+def test_a_broker_that_refuses_every_api_versions_request_keeps_no_connection(servers):
+    server = servers.start(lambda request: request.respond(ApiVersionsResponse(error_code=35)))
+    with ClusterClient(f"127.0.0.1:{server.bound_port('PLAINTEXT')}", "tool", servers.clock) as client:
+        with pytest.raises(UnsupportedVersion, match="failed with UNSUPPORTED_VERSION"):
+            client.metadata()
+        eventually(lambda: server.connection_count() == 0, "both connections are closed", 10)
