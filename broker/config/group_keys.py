@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from odradek.broker.config._inherited import inherited
 from odradek.broker.config.honoured import NOT_HONOURED, Unkept
 from odradek.broker.config.kafka4 import check_available
-from odradek.broker.config.keys import ConfigError, ConfigKey, ConfigType, Importance, at_least, parse_value
+from odradek.broker.config.keys import ConfigError, ConfigKey, ConfigType, parse_value
 from odradek.broker.config.share_group_keys import SHARE_GROUP_KEYS, bounds
 
 if TYPE_CHECKING:
@@ -16,28 +17,14 @@ if TYPE_CHECKING:
 SESSION_TIMEOUT_MS = "consumer.session.timeout.ms"
 HEARTBEAT_INTERVAL_MS = "consumer.heartbeat.interval.ms"
 
-
-def _key(name: str, default: str) -> ConfigKey:
-    return ConfigKey(
-        name, ConfigType.INT, default, Importance.MEDIUM, rule=at_least(1), broker_key=f"group.consumer.{_short(name)}"
-    )
-
-
-def _short(name: str) -> str:
-    return name.removeprefix("consumer.")
-
-
-GROUP_KEYS = {key.name: key for key in (_key(SESSION_TIMEOUT_MS, "45000"), _key(HEARTBEAT_INTERVAL_MS, "5000"))}
+GROUP_KEYS = {name: inherited(name, f"group.{name}") for name in (SESSION_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS)}
 """Those of consumer groups that need no feature."""
 
 _TYPES = ("consumer", "share")
 _ASSIGNMENT_KEYS = {
-    name: ConfigKey(name, type_, default, Importance.MEDIUM, rule=rule, broker_key=f"group.{name}", kafka4=True)
+    name: inherited(name, f"group.{name}", kafka4=True)
     for group_type in _TYPES
-    for name, type_, default, rule in (
-        (f"{group_type}.assignment.interval.ms", ConfigType.INT, "1000", at_least(0)),
-        (f"{group_type}.assignor.offload.enable", ConfigType.BOOLEAN, "true", None),
-    )
+    for name in (f"{group_type}.assignment.interval.ms", f"{group_type}.assignor.offload.enable")
 }
 ALL_GROUP_KEYS = {**GROUP_KEYS, **SHARE_GROUP_KEYS, **_ASSIGNMENT_KEYS}
 GROUP_NOT_HONOURED: dict[str, Unkept] = {
@@ -50,7 +37,7 @@ _DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
 
 def group_defaults(config: KafkaConfig) -> dict[str, int]:
     """What applies to a group without overrides, in ms."""
-    return {name: config.get_int(f"group.consumer.{_short(name)}") for name in GROUP_KEYS}
+    return {name: config.get_int(f"group.{name}") for name in GROUP_KEYS}
 
 
 def group_default(key: ConfigKey, config: KafkaConfig) -> Any:

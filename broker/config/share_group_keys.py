@@ -6,6 +6,7 @@ import re
 from dataclasses import replace
 from typing import NamedTuple
 
+from odradek.broker.config._inherited import inherited
 from odradek.broker.config.keys import ConfigKey, ConfigType, Importance, at_least, invalid, one_of
 
 _DURATION = re.compile(r"by_duration:P(?=.)(?:(\d+)D)?(?:T(?=.)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d{0,9})?)S)?)?", re.I)
@@ -39,9 +40,8 @@ def _offset_reset(name: str, value: object) -> None:
         raise invalid(name, value, str(error)) from None
 
 
-def _bounded(name: str, default: int, least: int) -> ConfigKey:
-    rule = at_least(least)
-    return ConfigKey(name, ConfigType.INT, str(default), Importance.MEDIUM, rule=rule, broker_key=f"group.{name}")
+def _bounded(name: str, least: int) -> ConfigKey:
+    return inherited(name, f"group.{name}", rule=at_least(least))
 
 
 def bounds(key: ConfigKey) -> tuple[str, str]:
@@ -55,14 +55,14 @@ _KEYS = (
     ConfigKey("errors.deadletterqueue.copy.record.enable", _BOOLEAN, "false", _MEDIUM),
     ConfigKey("errors.deadletterqueue.topic.name", _STRING, "", _MEDIUM),
     ConfigKey("share.auto.offset.reset", _STRING, "latest", _MEDIUM, rule=_offset_reset),
-    _bounded("share.delivery.count.limit", 5, 2),
-    _bounded("share.heartbeat.interval.ms", 5_000, 1),
+    _bounded("share.delivery.count.limit", 2),
+    _bounded("share.heartbeat.interval.ms", 1),
     ConfigKey(
         "share.isolation.level", _STRING, "read_uncommitted", _MEDIUM, rule=one_of("read_committed", "read_uncommitted")
     ),
-    _bounded("share.partition.max.record.locks", 2_000, 100),
-    _bounded("share.record.lock.duration.ms", 30_000, 1_000),
+    _bounded("share.partition.max.record.locks", 100),
+    _bounded("share.record.lock.duration.ms", 1_000),
     ConfigKey("share.renew.acknowledge.enable", _BOOLEAN, "true", _MEDIUM),
-    _bounded("share.session.timeout.ms", 45_000, 1),
+    _bounded("share.session.timeout.ms", 1),
 )
 SHARE_GROUP_KEYS = {key.name: replace(key, kafka4=True) for key in _KEYS}

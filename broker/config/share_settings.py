@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.broker.config._pace import Pace
-from odradek.broker.config.group_keys import ALL_GROUP_KEYS
+from odradek.broker.config.group_keys import ALL_GROUP_KEYS, group_default
 from odradek.broker.config.keys import ConfigError, ConfigType, parse_value
 from odradek.broker.config.share_group_keys import SHARE_GROUP_KEYS, OffsetReset, bounds, parse_offset_reset
 
@@ -94,7 +94,7 @@ class ShareGroupSettings:
                     return value
                 low, high = (self._config.get_int(bound) for bound in bounds(key))
                 return max(low, min(high, value))
-        return parse_value(key, key.default) if key.broker_key is None else self._config[key.broker_key]
+        return group_default(key, self._config)
 
 
 def share_warnings(config: KafkaConfig) -> Iterator[str]:
