@@ -45,10 +45,10 @@ _KNOWN_TYPES = (TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE, CLIENT_METRICS
 
 def _error_form(call: Call[DescribeConfigsRequest], code: ErrorCode, message: str | None) -> DescribeConfigsResponse:
     text = message or code.message
-    return DescribeConfigsResponse(results=[_failed(resource, code, text) for resource in call.request.resources])
+    return DescribeConfigsResponse(results=[_answer(resource, code, text) for resource in call.request.resources])
 
 
-def _failed(resource: DescribeConfigsResource, code: ErrorCode, message: str | None) -> DescribeConfigsResult:
+def _answer(resource: DescribeConfigsResource, code: ErrorCode, message: str | None = None) -> DescribeConfigsResult:
     return DescribeConfigsResult(
         error_code=code,
         error_message=message or "",
@@ -64,24 +64,17 @@ def handle(call: Call[DescribeConfigsRequest]) -> DescribeConfigsResponse:
         raise ApiError(ErrorCode.INVALID_REQUEST)
     if GROUP_RESOURCE in types:
         require_group_configs(call)
-    results = []
-    for resource in call.request.resources:
-        try:
-            entries = _entries(call, resource)
-        except Exception as error:
-            results.append(_failed(resource, *failure_of(error, resource)))
-            continue
-        wanted = set(resource.configuration_keys) if resource.configuration_keys else None
-        results.append(
-            DescribeConfigsResult(
-                error_code=ErrorCode.NONE,
-                error_message="",
-                resource_type=resource.resource_type,
-                resource_name=resource.resource_name,
-                configs=[_result(call, entry) for entry in entries if wanted is None or entry.name in wanted],
-            )
-        )
-    return DescribeConfigsResponse(results=results)
+    return DescribeConfigsResponse(results=[_describe(call, resource) for resource in call.request.resources])
+
+
+def _describe(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource) -> DescribeConfigsResult:
+    try:
+        entries = _entries(call, resource)
+    except Exception as error:
+        return _answer(resource, *failure_of(error, resource))
+    answer, wanted = _answer(resource, ErrorCode.NONE), set(resource.configuration_keys or ())
+    answer.configs = [_result(call, entry) for entry in entries if not wanted or entry.name in wanted]
+    return answer
 
 
 def _entries(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource) -> Iterable[ConfigEntry]:
@@ -119,21 +112,18 @@ def _entries(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResour
 
 
 def _result(call: Call[DescribeConfigsRequest], entry: ConfigEntry) -> DescribeConfigsResourceResult:
+    """The encoder leaves out the source, synonyms, type and documentation in versions that lack them."""
+    synonyms = entry.synonyms if call.request.include_synonyms else ()
     result = DescribeConfigsResourceResult(
-        name=entry.name, value=entry.value, read_only=entry.read_only, is_sensitive=entry.sensitive
+        name=entry.name,
+        value=entry.value,
+        read_only=entry.read_only,
+        is_default=call.version == 0 and entry.source is Source.DEFAULT,
+        config_source=entry.source,
+        is_sensitive=entry.sensitive,
+        synonyms=[DescribeConfigsSynonym(name=each.name, value=each.value, source=each.source) for each in synonyms],
+        config_type=entry.type,
     )
-    version = call.version
-    if version == 0:
-        result.is_default = entry.source is Source.DEFAULT
-        return result
-    result.config_source = entry.source
-    if call.request.include_synonyms:
-        result.synonyms = [
-            DescribeConfigsSynonym(name=synonym.name, value=synonym.value, source=synonym.source)
-            for synonym in entry.synonyms
-        ]
-    if version >= 3:
-        result.config_type = entry.type
-        if entry.source is not Source.LOGGER:
-            result.documentation = entry.documentation if call.request.include_documentation else None
+    if entry.source is not Source.LOGGER:
+        result.documentation = entry.documentation if call.request.include_documentation else None
     return result

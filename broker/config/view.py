@@ -65,42 +65,33 @@ class ConfigView:
     def topic_entries(self, overrides: Mapping[str, str]) -> list[ConfigEntry]:
         """Every topic config of a topic with these overrides."""
         defaults = topic_defaults(self._config)
-        return [self._topic_entry(key, overrides, defaults[name]) for name, key in self._available(TOPIC_KEYS)]
-
-    def _topic_entry(self, key: ConfigKey, overrides: Mapping[str, str], default: str) -> ConfigEntry:
-        """The topic's own value as it is understood; what brokers were given is shown as it was typed."""
-        synonyms = [] if key.broker_key is None else list(self._synonyms(key.broker_key))
-        value = default
-        if key.name in overrides:
-            value = shown(key, overrides[key.name])
-            synonyms.insert(0, Synonym(key.name, value, Source.TOPIC))
-        source = synonyms[0].source if synonyms else Source.DEFAULT
-        return ConfigEntry(
-            key.name,
-            value,
-            source,
-            type=int(key.type),
-            synonyms=synonyms,
-            documentation=documentation.TOPIC[key.name],
-        )
+        return [
+            self._overridable_entry(key, overrides, defaults[name], Source.TOPIC, documentation.TOPIC[name])
+            for name, key in self._available(TOPIC_KEYS)
+        ]
 
     def group_entries(self, overrides: Mapping[str, str]) -> list[ConfigEntry]:
         """Every config of a group with these overrides."""
-        return [self._group_entry(key, overrides) for _, key in self._available(ALL_GROUP_KEYS)]
+        defaults = {name: to_text(group_default(key, self._config), key.type) for name, key in ALL_GROUP_KEYS.items()}
+        return [
+            self._overridable_entry(key, overrides, defaults[name], Source.GROUP, documentation.GROUP[name])
+            for name, key in self._available(ALL_GROUP_KEYS)
+        ]
 
-    def _group_entry(self, key: ConfigKey, overrides: Mapping[str, str]) -> ConfigEntry:
-        value = to_text(group_default(key, self._config), key.type)
-        if key.broker_key is None:
-            synonyms = [Synonym(key.name, value, Source.DEFAULT)]
-        else:
+    def _overridable_entry(
+        self, key: ConfigKey, overrides: Mapping[str, str], value: str, own: Source, told: str
+    ) -> ConfigEntry:
+        """The topic's or group's own value as it is understood, else `value`; what brokers were given is shown as it
+        was typed."""
+        if key.broker_key is not None:
             synonyms = list(self._synonyms(key.broker_key))
+        else:
+            synonyms = [Synonym(key.name, value, Source.DEFAULT)] if own is Source.GROUP else []
         if key.name in overrides:
             value = shown(key, overrides[key.name])
-            synonyms.insert(0, Synonym(key.name, value, Source.GROUP))
-        told = documentation.GROUP[key.name]
-        return ConfigEntry(
-            key.name, value, synonyms[0].source, type=int(key.type), synonyms=synonyms, documentation=told
-        )
+            synonyms.insert(0, Synonym(key.name, value, own))
+        source = synonyms[0].source if synonyms else Source.DEFAULT
+        return ConfigEntry(key.name, value, source, type=int(key.type), synonyms=synonyms, documentation=told)
 
     def broker_entries(self) -> list[ConfigEntry]:
         """Every config of this broker; keys that it does not know are shown without their value. Those that a file
