@@ -51,18 +51,7 @@ _THREAD_COUNTS = (
     "background.threads",
 )
 _ONLY_OF_LISTENERS = frozenset(
-    (
-        "ssl.key.password",
-        "ssl.keystore.certificate.chain",
-        "ssl.keystore.key",
-        "ssl.keystore.location",
-        "ssl.keystore.password",
-        "ssl.keystore.type",
-        "ssl.truststore.certificates",
-        "ssl.truststore.location",
-        "ssl.truststore.password",
-        "ssl.truststore.type",
-    )
+    name for name in BROKER_KEYS if name.startswith(("ssl.key.", "ssl.keystore.", "ssl.truststore."))
 )
 _LOADED_CLASSES = ("metric.reporters",)
 """Lists of classes: there are none to load."""

@@ -59,16 +59,12 @@ class Unkept(NamedTuple):
     instead: str
 
 
-def _rows(refused: bool, instead: str, names: str) -> dict[str, Unkept]:
-    return dict.fromkeys(names.split(), Unkept(refused, instead))
-
-
 def _refused(instead: str, names: str) -> dict[str, Unkept]:
-    return _rows(True, instead, names)
+    return dict.fromkeys(names.split(), Unkept(True, instead))
 
 
 def _warned(instead: str, names: str) -> dict[str, Unkept]:
-    return _rows(False, instead, names)
+    return dict.fromkeys(names.split(), Unkept(False, instead))
 
 
 _KRAFT = "this key applies only to KRaft mode and has no effect"
@@ -163,9 +159,7 @@ _CLASSES = {
 OF_THE_AUTHORIZER = frozenset({"super.users", "allow.everyone.if.no.acl.found"})
 """Keys that are the authorizer's, not the broker's."""
 
-TOPIC_NOT_HONOURED: dict[str, Unkept] = {
-    **_warned(NOT_HONOURED["log.message.format.version"].instead, "message.format.version"),
-}
+TOPIC_NOT_HONOURED: dict[str, Unkept] = {"message.format.version": NOT_HONOURED["log.message.format.version"]}
 """The same for the keys of topics."""
 
 _PROTOCOLS = {"share": _SHARE, "streams": _STREAMS}

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from odradek.broker.config.broker_keys import BROKER_KEYS, SYNONYMS
+from odradek.broker.config.broker_keys import BROKER_KEYS, synonyms_of
 from odradek.broker.config.cross_checks import check_values, synonym_ms
 from odradek.broker.config.honoured import OWN_LISTENER_KEYS, check_dynamic, check_honoured, plain_name
 from odradek.broker.config.keys import ConfigError, UpdateMode, invalid, parse_value
@@ -135,12 +135,8 @@ class KafkaConfig:
         texts = dict(self.originals)
         for level in (default, broker):
             for name in level:
-                for family in SYNONYMS.values():
-                    names = [member for member, _ in family]
-                    if name in names:
-                        for member in names:
-                            if member not in level:
-                                texts.pop(member, None)
+                for member in synonyms_of(name):
+                    texts.pop(member, None)
             texts.update(level)
         values = _parse_all(texts)
         # Before the id of this run is put in: one that ZooKeeper generated is above what a file may have.
@@ -245,10 +241,7 @@ def _resolved(properties: Mapping[str, str]) -> dict[str, str]:
 
 
 def _parse_all(properties: Mapping[str, str]) -> dict[str, Any]:
-    values: dict[str, Any] = {}
-    for name, key in BROKER_KEYS.items():
-        values[name] = parse_value(key, properties.get(name, key.default))
-    return values
+    return {name: parse_value(key, properties.get(name, key.default)) for name, key in BROKER_KEYS.items()}
 
 
 def _with_both_ids(properties: Mapping[str, str]) -> dict[str, str]:

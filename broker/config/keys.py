@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -148,11 +149,7 @@ def invalid(name: str, value: object, reason: str) -> ConfigError:
 
 
 def at_least(minimum: float) -> Rule:
-    def check(name: str, value: Any) -> None:
-        if value is not None and value < minimum:
-            raise invalid(name, value, f"Value must be at least {minimum}")
-
-    return check
+    return between(minimum, math.inf)
 
 
 def between(minimum: float, maximum: float) -> Rule:
@@ -199,10 +196,11 @@ def one_of_ignoring_case(*allowed: str) -> Rule:
 
 
 def each_of(*allowed: str) -> Rule:
+    check_item = one_of(*allowed)
+
     def check(name: str, value: Any) -> None:
         for item in value or ():
-            if item not in allowed:
-                raise invalid(name, item, f"String must be one of: {', '.join(allowed)}")
+            check_item(name, item)
 
     return check
 
