@@ -98,6 +98,8 @@ class PasswordEncoder:
             raise PasswordError("it is not an encoded password") from None
         try:
             password = _decrypt(cipher, key, vector, encrypted).decode()
+        except ConfigError:  # also a ValueError
+            raise
         except ValueError:
             raise PasswordError("it was encoded with a different secret") from None
         if _length(password) != expected:

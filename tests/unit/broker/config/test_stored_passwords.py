@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import random
+import sys
 from pathlib import Path
 
 import pytest
@@ -63,6 +64,12 @@ def test_an_empty_password() -> None:
 def test_another_secret_does_not_decode(text: str) -> None:
     with pytest.raises(PasswordError, match="a different secret"):
         encoder("other").decode(text)
+
+
+def test_a_missing_library_is_not_reported_as_another_secret(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "cryptography.exceptions", None)
+    with pytest.raises(ConfigError, match="needs cryptography"):
+        passwords(secret=SECRET).decoded({KEY: GOLDEN[0]})
 
 
 @pytest.mark.parametrize(
