@@ -11,7 +11,7 @@ import base64
 import hashlib
 import re
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from odradek.broker.config.keys import ConfigError
 from odradek.timer.chance import Chance
@@ -61,7 +61,7 @@ class PasswordEncoder:
         salt = self.chance.randbytes(_SALT_BYTES)
         vector = self.chance.randbytes(_GCM_VECTOR_BYTES if is_gcm else _BLOCK_BYTES)
         key = self._key(self.key_factory, salt, self.iterations, self.key_bits)
-        encrypted = _encrypt(self.cipher, key, vector, password.encode())
+        encrypted = _aes(self.cipher, key, vector, password.encode(), encrypts=True)
         pairs = {
             "initializationVector": _to_base64(vector),
             "keyLength": self.key_bits,
@@ -97,7 +97,7 @@ class PasswordEncoder:
         except (ValueError, OverflowError):
             raise PasswordError("it is not an encoded password") from None
         try:
-            password = _decrypt(cipher, key, vector, encrypted).decode()
+            password = _aes(cipher, key, vector, encrypted, encrypts=False).decode()
         except ConfigError:  # also a ValueError
             raise
         except ValueError:
@@ -120,57 +120,30 @@ def _to_base64(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
 
-class _Library(NamedTuple):
-    """What is taken from `cryptography`, which is loaded when there is a password."""
-
-    ciphers: Any
-    modes: Any
-    padding: Any
-    gcm: Any
-    wrong_tag: type[Exception]
-
-
-def _library() -> _Library:
+def _aes(cipher: str, key: bytes, vector: bytes, data: bytes, *, encrypts: bool) -> bytes:
+    """Raises ValueError for data of another key. `cryptography` is loaded only when there is a password."""
     try:
         from cryptography.exceptions import InvalidTag
-        from cryptography.hazmat.primitives import ciphers, padding
-        from cryptography.hazmat.primitives.ciphers import modes
+        from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+        from cryptography.hazmat.primitives.padding import PKCS7
     except ImportError:
         raise ConfigError(
             "password.encoder.secret needs cryptography; install the `security` extra: pip install '.[security]' in "
             "a clone of Odradek"
         ) from None
-    return _Library(ciphers, modes, padding.PKCS7(8 * _BLOCK_BYTES), AESGCM, InvalidTag)
-
-
-def _aes(library: _Library, cipher: str, key: bytes, vector: bytes) -> Any:
-    mode = library.modes.CTR if "/CTR/" in cipher else library.modes.CBC
-    return library.ciphers.Cipher(library.ciphers.algorithms.AES(key), mode(vector))
-
-
-def _encrypt(cipher: str, key: bytes, vector: bytes, data: bytes) -> bytes:
-    library = _library()
-    if "/GCM/" in cipher:
-        return bytes(library.gcm(key).encrypt(vector, data, None))
-    if "/CBC/" in cipher:
-        padder = library.padding.padder()
-        data = padder.update(data) + padder.finalize()
-    made = _aes(library, cipher, key, vector).encryptor()
-    return bytes(made.update(data) + made.finalize())
-
-
-def _decrypt(cipher: str, key: bytes, vector: bytes, data: bytes) -> bytes:
-    """Raises ValueError for another key."""
-    library = _library()
     if "/GCM/" in cipher:
         try:
-            return bytes(library.gcm(key).decrypt(vector, data, None))
-        except library.wrong_tag:
+            return (AESGCM(key).encrypt if encrypts else AESGCM(key).decrypt)(vector, data, None)
+        except InvalidTag:
             raise ValueError("authentication tag mismatch") from None
-    made = _aes(library, cipher, key, vector).decryptor()
-    plain = made.update(data) + made.finalize()
-    if "/CBC/" in cipher:
-        remover = library.padding.unpadder()
-        plain = remover.update(plain) + remover.finalize()
-    return bytes(plain)
+    is_padded, padding = "/CBC/" in cipher, PKCS7(8 * _BLOCK_BYTES)
+    aes = Cipher(algorithms.AES(key), modes.CBC(vector) if is_padded else modes.CTR(vector))
+    if encrypts:
+        return _through(aes.encryptor(), _through(padding.padder(), data) if is_padded else data)
+    plain = _through(aes.decryptor(), data)
+    return _through(padding.unpadder(), plain) if is_padded else plain
+
+
+def _through(context: Any, data: bytes) -> bytes:
+    return bytes(context.update(data) + context.finalize())
