@@ -10,11 +10,11 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 PRODUCER_FENCED in p
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
 from functools import partial
 from itertools import filterfalse
 
+from odradek.broker.groups.share.gather import gather
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.requests._access import require
 from odradek.broker.requests.group_checks import may
@@ -53,52 +53,40 @@ def handle(call: Call[AddPartitionsToTxnRequest]) -> AddPartitionsToTxnResponse 
     """Add or verify partitions; answers once the change is replicated."""
     if call.version < 4:
         return _handle_client(call)
-    broker = call.broker
     require(call, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
-    call.connection.patience_ms = broker.config.get_int("request.timeout.ms")
+    call.connection.patience_ms = call.broker.config.get_int("request.timeout.ms")
     transactions = call.request.transactions
     if not transactions:
         return AddPartitionsToTxnResponse()
-    results: list[AddPartitionsToTxnResult] = []
-    lock = threading.Lock()
-
-    def finish(transactional_id: str, topic_results: list[AddPartitionsToTxnTopicResult]) -> None:
-        with lock:
-            results.append(AddPartitionsToTxnResult(transactional_id=transactional_id, topic_results=topic_results))
-            complete = len(results) == len(transactions)
-        if complete:
-            call.respond(AddPartitionsToTxnResponse(results_by_transaction=results))
-
     if all(transaction.verify_only for transaction in transactions):
         call.raw.metric_names = _VERIFICATION_METRICS
-    for transaction in transactions:
-        wanted = _partitions(transaction.topics)
-        producer = ExpectedProducer(transaction.producer_id, transaction.producer_epoch)
-        name = transaction.transactional_id
-        unknown = [tp for tp in wanted if not broker.metadata_cache.contains(tp.topic, tp.partition)]
-        if unknown:
-            faults = dict.fromkeys(unknown, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-            finish(name, _topic_results(_refused(wanted, faults)))
-        elif transaction.verify_only:
-            finish(name, _topic_results(broker.txn_coordinator.verify_partitions(name, producer, wanted)))
-        else:
-            broker.txn_coordinator.add_partitions(
-                name,
-                producer,
-                frozenset(wanted),
-                partial(_added, finish, name, transaction.topics),
-                by_broker=True,
-            )
+    gather(
+        range(len(transactions)),
+        partial(_add_or_verify, call),
+        lambda results: call.respond(AddPartitionsToTxnResponse(results_by_transaction=list(results.values()))),
+    )
     return None
 
 
-def _added(
-    finish: Callable[[str, list[AddPartitionsToTxnTopicResult]], None],
-    name: str,
-    topics: list[AddPartitionsToTxnTopic],
-    error: ErrorCode,
+def _add_or_verify(
+    call: Call[AddPartitionsToTxnRequest], index: int, on_done: Callable[[AddPartitionsToTxnResult], None]
 ) -> None:
-    finish(name, _entry_by_entry(topics, error))
+    broker, transaction = call.broker, call.request.transactions[index]
+    name, wanted = transaction.transactional_id, _partitions(transaction.topics)
+    producer = ExpectedProducer(transaction.producer_id, transaction.producer_epoch)
+
+    def finish(topic_results: list[AddPartitionsToTxnTopicResult]) -> None:
+        on_done(AddPartitionsToTxnResult(transactional_id=name, topic_results=topic_results))
+
+    def added(error: ErrorCode) -> None:
+        finish(_entry_by_entry(transaction.topics, error))
+
+    if unknown := [tp for tp in wanted if not broker.metadata_cache.contains(tp.topic, tp.partition)]:
+        finish(_topic_results(_refused(wanted, dict.fromkeys(unknown, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))))
+    elif transaction.verify_only:
+        finish(_topic_results(broker.txn_coordinator.verify_partitions(name, producer, wanted)))
+    else:
+        broker.txn_coordinator.add_partitions(name, producer, frozenset(wanted), added, by_broker=True)
 
 
 def _handle_client(call: Call[AddPartitionsToTxnRequest]) -> AddPartitionsToTxnResponse | None:

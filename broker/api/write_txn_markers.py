@@ -9,11 +9,11 @@ Versions: 1 flexible; 2 the transaction version, so that a late marker cannot en
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS
+from odradek.broker.groups.share.gather import gather
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication._leader_appender import _Write
 from odradek.broker.replication.results import PartitionAppendResult
@@ -57,19 +57,12 @@ def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None
     call.exempt()
     if not markers:
         return WriteTxnMarkersResponse()
-    results: list[Errors] = [{}] * len(markers)
-    left = [len(markers)]
-    lock = threading.Lock()
 
-    def finish(index: int, errors: Errors) -> None:
-        results[index] = errors
-        with lock:
-            left[0] -= 1
-            complete = left[0] == 0
-        if complete:
-            call.respond(WriteTxnMarkersResponse(markers=_results(zip(markers, results, strict=True))))
+    def respond(results: dict[int, Errors]) -> None:
+        call.respond(WriteTxnMarkersResponse(markers=_results(zip(markers, results.values(), strict=True))))
 
-    writes = [_write_of(call, marker, partial(finish, index)) for index, marker in enumerate(markers)]
+    writes: list[_Write] = []
+    gather(range(len(markers)), lambda index, finish: writes.append(_write_of(call, markers[index], finish)), respond)
     timeout_ms = call.connection.patience_ms = broker.config.get_int("request.timeout.ms")
     # A coordinator that has lost its connection repeats the markers. Ours might then end the next transaction.
     broker.replica_manager.appender.append_writes(
