@@ -13,8 +13,9 @@ from __future__ import annotations
 from functools import partial
 
 from odradek.broker.requests.controller_only import require_controller
+from odradek.broker.requests.group_checks import topic_error
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.broker.security.authorization import Operation
 from odradek.broker.topics.topic_admin import free
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -54,7 +55,7 @@ def handle(call: Call[DeleteTopicsRequest]) -> None:
         error = _refusal(call, name, by_id=topic_id != ZERO_UUID)
         if error is not None:
             entry.error_code = error
-            if name is not None and topic_id != ZERO_UUID and not _allowed(call, Operation.DESCRIBE, name):
+            if name is not None and topic_id != ZERO_UUID and topic_error(call, name, Operation.DESCRIBE):
                 entry.name = None
         else:
             assert name is not None
@@ -91,14 +92,8 @@ def _asked(call: Call[DeleteTopicsRequest]) -> list[tuple[str | None, bytes]]:
 def _refusal(call: Call[DeleteTopicsRequest], name: str | None, *, by_id: bool) -> ErrorCode | None:
     if name is None:
         return ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.TOPIC_AUTHORIZATION_FAILED
-    if by_id and not _allowed(call, Operation.DESCRIBE, name):
-        return ErrorCode.TOPIC_AUTHORIZATION_FAILED
-    if not _allowed(call, Operation.DELETE, name):
+    if (by_id and topic_error(call, name, Operation.DESCRIBE)) or topic_error(call, name, Operation.DELETE):
         return ErrorCode.TOPIC_AUTHORIZATION_FAILED
     if not call.broker.metadata_cache.contains_topic(name):
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     return None
-
-
-def _allowed(call: Call[DeleteTopicsRequest], operation: Operation, name: str) -> bool:
-    return call.broker.authorizer.authorize(call.connection, operation, ResourceType.TOPIC, name)

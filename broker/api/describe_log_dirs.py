@@ -14,8 +14,9 @@ from typing import TYPE_CHECKING
 
 from odradek.broker.replication._repair.compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
+from odradek.broker.requests.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.broker.security.authorization import Operation
 from odradek.log._disk import watched
 from odradek.log._watch import DiskWatch
 from odradek.log.management._set_aside import remove_set_aside, set_aside_sizes
@@ -44,13 +45,10 @@ if TYPE_CHECKING:
 @api(ApiKey.DESCRIBE_LOG_DIRS, versions=(0, 5), kafka4_from=5)
 def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     broker = call.broker
-    if not broker.authorizer.authorize(call.connection, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME):
-        return DescribeLogDirsResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     starts_scrub = call.request.start_scrub
-    if (starts_scrub or call.request.remove_set_aside) and not broker.authorizer.authorize(
-        call.connection, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME
-    ):
-        return DescribeLogDirsResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+    require_cluster(call, Operation.DESCRIBE)
+    if starts_scrub or call.request.remove_set_aside:
+        require_cluster(call, Operation.ALTER)
     asked = call.request.topics
     wanted: set[TopicPartition] | None = None
     if asked is not None:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from odradek.broker.requests._access import require
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.describe_transactions import (
     DescribeTransactionsRequest,
     DescribeTransactionsResponse,
@@ -23,19 +25,15 @@ def handle(call: Call[DescribeTransactionsRequest]) -> DescribeTransactionsRespo
 
 
 def _describe(call: Call[DescribeTransactionsRequest], transactional_id: str) -> TransactionState:
-    allowed = call.broker.authorizer.authorize
-    if not allowed(call.connection, Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, transactional_id):
-        return TransactionState(
-            transactional_id=transactional_id, error_code=ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-        )
     try:
+        require(call, Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, transactional_id)
         metadata = call.broker.txn_coordinator.admin.describe(transactional_id)
     except ApiError as error:
         return TransactionState(transactional_id=transactional_id, error_code=error.code)
     with metadata.lock:
         topics: dict[str, list[int]] = {}
         for topic, partition in sorted(metadata.partitions):
-            if allowed(call.connection, Operation.DESCRIBE, ResourceType.TOPIC, topic):
+            if may(call, Operation.DESCRIBE, ResourceType.TOPIC, topic):
                 topics.setdefault(topic, []).append(partition)
         return TransactionState(
             transactional_id=transactional_id,

@@ -6,6 +6,7 @@ Versions: 1 a filter by duration (KIP-994); 2 a filter by a pattern that matches
 from __future__ import annotations
 
 from odradek.broker.groups.consumer.regex import matching
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.broker.transactions.state import WIRE_NAMES
@@ -31,7 +32,6 @@ def handle(call: Call[ListTransactionsRequest]) -> ListTransactionsResponse:
     if request.transactional_id_pattern:
         ids = matching(request.transactional_id_pattern, (metadata.transactional_id for metadata in found))
         found = [metadata for metadata in found if metadata.transactional_id in ids]
-    allowed = call.broker.authorizer.authorize
     return ListTransactionsResponse(
         unknown_state_filters=list(dict.fromkeys(name for name in request.state_filters if name not in _BY_NAME)),
         transaction_states=[
@@ -41,12 +41,6 @@ def handle(call: Call[ListTransactionsRequest]) -> ListTransactionsResponse:
                 transaction_state=metadata.state.wire_name,
             )
             for metadata in found
-            if allowed(
-                call.connection,
-                Operation.DESCRIBE,
-                ResourceType.TRANSACTIONAL_ID,
-                metadata.transactional_id,
-                explicit=False,
-            )
+            if may(call, Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, metadata.transactional_id, explicit=False)
         ],
     )

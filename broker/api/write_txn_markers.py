@@ -17,13 +17,15 @@ from odradek.broker.groups.share.gather import gather
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication._leader_appender import _Write
 from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.requests.cluster_action import require_cluster_action
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerPartitionResult,
@@ -48,12 +50,8 @@ def error_form(call: Call[WriteTxnMarkersRequest], code: ErrorCode, message: str
 def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None:
     """Append the markers; answered when all are replicated or have failed."""
     broker, markers = call.broker, call.request.markers
-    allowed = broker.authorizer.authorize
-    if not any(
-        allowed(call.connection, operation, ResourceType.CLUSTER, CLUSTER_NAME, explicit=explicit)
-        for operation, explicit in ((Operation.ALTER, False), (Operation.CLUSTER_ACTION, True))
-    ):
-        raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+    if not may(call, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False):
+        require_cluster_action(call)
     call.exempt()
     if not markers:
         return WriteTxnMarkersResponse()
