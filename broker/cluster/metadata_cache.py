@@ -165,7 +165,7 @@ class MetadataCache:
             if not topics[name]:
                 del topics[name]
         self._settle((name, number) for name, numbers in gone.items() for number in numbers)
-        return _with_topics(old, topics, {name: each for name, each in old.topic_ids.items() if name in topics})
+        return _with_topics(old, topics, old.topic_ids)
 
     def _settle(self, partitions: Iterable[tuple[str, int]]) -> None:
         """Mark these partitions as no longer provisional."""
@@ -185,9 +185,7 @@ class MetadataCache:
                 left = dict(old.topics)
                 for name in gone:
                     del left[name]
-                self.snapshot = _with_topics(
-                    old, left, {name: id_ for name, id_ in old.topic_ids.items() if name in left}
-                )
+                self.snapshot = _with_topics(old, left, old.topic_ids)
             return [TopicPartition(name, index) for name in gone for index in topics[name]]
 
     def contains(self, topic: str, partition: int) -> bool:
@@ -245,7 +243,7 @@ class MetadataCache:
             )
             brokers = {broker.id: broker for broker in map(_live_broker, request.live_brokers)}
             self._warn_about_listeners(brokers)
-            ids, names = _merge_topic_ids(old, request)
+            ids = _merge_topic_ids(old.topic_ids, request)
             topics: Mapping[str, Partitions] = old.topics
             deleted: list[TopicPartition] = []
             states = list(_states(request, version))
@@ -254,7 +252,7 @@ class MetadataCache:
                 gone = {tp.topic for tp in deleted if tp.topic not in topics}
                 if gone:
                     ids = {name: topic_id for name, topic_id in ids.items() if name not in gone}
-                    names = {topic_id: name for topic_id, name in names.items() if name not in gone}
+            names = old.topic_names if ids is old.topic_ids else _names(ids)
             changed = ids is not old.topic_ids or _counts_differ(
                 old.topics, topics, {state.topic_name for state in states}
             )
@@ -270,20 +268,19 @@ class MetadataCache:
 
     def _warn_about_listeners(self, brokers: Mapping[int, LiveBroker]) -> None:
         own = brokers.get(self.broker_id)
-        if own is None:
-            return
-        expected = set(own.endpoints)
-        for broker in brokers.values():
-            if set(broker.endpoints) != expected:
-                logger.error(
-                    "Listeners are not identical across brokers: %s", {b.id: b.endpoints for b in brokers.values()}
-                )
-                return
+        if own is not None and any(broker.endpoints.keys() != own.endpoints.keys() for broker in brokers.values()):
+            logger.error(
+                "Listeners are not identical across brokers: %s", {b.id: b.endpoints for b in brokers.values()}
+            )
 
 
 def _with_topics(old: MetadataSnapshot, topics: Mapping[str, Partitions], ids: Mapping[str, bytes]) -> MetadataSnapshot:
-    names = {topic_id: name for name, topic_id in ids.items()}
-    return replace(old, topics=topics, topic_ids=ids, topic_names=names, layout_version=old.layout_version + 1)
+    ids = {name: topic_id for name, topic_id in ids.items() if name in topics}
+    return replace(old, topics=topics, topic_ids=ids, topic_names=_names(ids), layout_version=old.layout_version + 1)
+
+
+def _names(ids: Mapping[str, bytes]) -> dict[bytes, str]:
+    return {topic_id: name for name, topic_id in ids.items()}
 
 
 def _live_broker(broker: object) -> LiveBroker:
@@ -332,15 +329,13 @@ def _counts_differ(old: Mapping[str, Partitions], new: Mapping[str, Partitions],
     return any(len(old.get(name, ())) != len(new.get(name, ())) for name in names)
 
 
-def _merge_topic_ids(
-    old: MetadataSnapshot, request: UpdateMetadataRequest
-) -> tuple[Mapping[str, bytes], Mapping[bytes, str]]:
+def _merge_topic_ids(old: Mapping[str, bytes], request: UpdateMetadataRequest) -> Mapping[str, bytes]:
     changed = {topic.topic_name: topic.topic_id for topic in request.topic_states}
-    if all(old.topic_ids.get(name, ZERO_UUID) == topic_id for name, topic_id in changed.items()):
-        return old.topic_ids, old.topic_names
-    ids = {name: topic_id for name, topic_id in old.topic_ids.items() if name not in changed}
+    if all(old.get(name, ZERO_UUID) == topic_id for name, topic_id in changed.items()):
+        return old
+    ids = {name: topic_id for name, topic_id in old.items() if name not in changed}
     ids.update((name, topic_id) for name, topic_id in changed.items() if topic_id != ZERO_UUID)
-    return ids, {topic_id: name for name, topic_id in ids.items()}
+    return ids
 
 
 def _without_replaced(
@@ -357,23 +352,19 @@ def _merge_states(
     old: Mapping[str, Partitions], states: list[UpdateMetadataPartitionState], deleted: list[TopicPartition]
 ) -> Mapping[str, Partitions]:
     topics = dict(old)
-    copied: set[str] = set()
     for state in states:
         topic, partition = state.topic_name, state.partition_index
-        partitions = topics.get(topic)
-        if state.leader == LEADER_DURING_DELETE:
-            if partitions is None or partition not in partitions:
-                continue
+        is_deleted = state.leader == LEADER_DURING_DELETE
+        if is_deleted and partition not in topics.get(topic, ()):
+            continue
+        partitions = topics.setdefault(topic, {})
+        if partitions is old.get(topic):  # earlier snapshots keep theirs
+            partitions = topics[topic] = dict(partitions)
+        if is_deleted:
             deleted.append(TopicPartition(topic, partition))
-        if topic not in copied:
-            copied.add(topic)
-            partitions = topics[topic] = dict(partitions or {})
-        assert partitions is not None
-        if state.leader == LEADER_DURING_DELETE:
             del partitions[partition]
             if not partitions:
                 del topics[topic]
-                copied.discard(topic)
         else:
             partitions[partition] = shared(
                 PartitionMetadata(
