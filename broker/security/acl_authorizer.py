@@ -8,12 +8,11 @@ DEBUG.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Sequence
-from functools import partial
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from odradek.broker.security.acl_index import AclIndex
-from odradek.broker.security.acl_store import AclConflictError, AclStore
+from odradek.broker.security.acl_store import AclConflictError, AclStore, Change
 from odradek.broker.security.acls import (
     LITERAL,
     OPERATION_NAMES,
@@ -161,7 +160,7 @@ class AclAuthorizer:
                 by_pattern.setdefault(binding.pattern, []).append(number)
         for pattern, numbers in by_pattern.items():
             added = frozenset(bindings[number].entry for number in numbers)
-            error = _failure_of(partial(self._store.change, pattern, added.union))
+            error = self._change(pattern, added.union)
             for number in numbers:
                 errors[number] = error
         return errors
@@ -213,15 +212,14 @@ class AclAuthorizer:
                         break
             return entries - removed.keys()
 
-        error = _failure_of(partial(self._store.change, pattern, without))
+        error = self._change(pattern, without)
         for entry, number in removed.items():
             results[number].append((Binding(pattern, entry), error))
 
-
-def _failure_of(change: Callable[[], None]) -> ApiError | None:
-    try:
-        change()
-    except (ZkError, AclConflictError, ValueError) as error:
-        logger.error("an ACL could not be changed: %s", error)
-        return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
-    return None
+    def _change(self, pattern: Pattern, change: Change) -> ApiError | None:
+        try:
+            self._store.change(pattern, change)
+        except (ZkError, AclConflictError, ValueError) as error:
+            logger.error("an ACL could not be changed: %s", error)
+            return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
+        return None

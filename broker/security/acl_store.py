@@ -10,6 +10,7 @@ import json
 import logging
 import threading
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from odradek.broker.security.acls import (
@@ -116,7 +117,7 @@ class AclStore:
         self._untold: set[Pattern] = set()
         """What this broker has written, or may have, without a notification of it."""
         self._listeners = [
-            ChangeListener(zk, path, paths.ACL_CHANGE_PREFIX, self._on_notification(read), clock, workers)
+            ChangeListener(zk, path, paths.ACL_CHANGE_PREFIX, partial(self._on_notification, read), clock, workers)
             for path, read in (
                 (paths.ACL_CHANGES, read_literal_notification),
                 (paths.EXTENDED_ACL_CHANGES, read_extended_notification),
@@ -213,13 +214,10 @@ class AclStore:
 
     # ------------------------------------------------------------------ following
 
-    def _on_notification(self, read: Callable[[bytes], Pattern]) -> Callable[[bytes], None]:
-        def process(data: bytes) -> None:
-            pattern = read(data)
-            with self._lock:
-                self._use(pattern, *self._read(pattern))
-
-        return process
+    def _on_notification(self, read: Callable[[bytes], Pattern], data: bytes) -> None:
+        pattern = read(data)
+        with self._lock:
+            self._use(pattern, *self._read(pattern))
 
     def _reload(self) -> None:
         try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -42,17 +42,15 @@ class CertificateWatch:
             self._metrics.remove("kafka.server", "CertificateExpiry", "SecondsLeft", listener=name)
         for name in set(listeners) - self._gauges:
             self._gauges.add(name)
-            self._metrics.gauge("kafka.server", "CertificateExpiry", "SecondsLeft", self._left(name), listener=name)
+            left = partial(self._seconds_left, name)
+            self._metrics.gauge("kafka.server", "CertificateExpiry", "SecondsLeft", left, listener=name)
         for name in listeners:
-            days = self._left(name)() / _DAY_S
+            days = self._seconds_left(name) / _DAY_S
             if days < 0:
                 logger.error("the certificate of listener %s has expired: clients that verify it cannot connect", name)
             elif days < _WARN_DAYS:
                 logger.warning("the certificate of listener %s expires in %.1f days", name, days)
 
-    def _left(self, name: str) -> Callable[[], float]:
-        def seconds() -> float:
-            listener = self._security.tls.get(name)
-            return 0.0 if listener is None else listener.seconds_left(self._clock.wall_ms() / 1000)
-
-        return seconds
+    def _seconds_left(self, name: str) -> float:
+        listener = self._security.tls.get(name)
+        return 0.0 if listener is None else listener.seconds_left(self._clock.wall_ms() / 1000)

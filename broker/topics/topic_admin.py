@@ -156,21 +156,15 @@ class TopicAdmin:
     ) -> None:
         """Create topics; `respond` is called when all of them have leaders, or at the timeout."""
         create_one = partial(self._create_one, validate_only=validate_only, charge=charge)
-        await_leaders = partial(self._await_leaders, validate_only, respond)
+
+        def await_leaders(results: _Results, left_ms: int) -> None:
+            good = {name: each.num_partitions for name, each in results.items() if each.error_code == ErrorCode.NONE}
+            self._respond_with_leaders(results, {} if validate_only else good, left_ms, partial(respond, results))
+
         if self._retries is None:
             await_leaders({topic.name: create_one(topic) for topic in topics}, timeout_ms)
         else:
             self._retries.run(topics, create_one, timeout_ms, await_leaders)
-
-    def _await_leaders(
-        self,
-        validate_only: bool,
-        respond: Callable[[dict[str, CreatableTopicResult]], None],
-        results: dict[str, CreatableTopicResult],
-        timeout_ms: int,
-    ) -> None:
-        good = {name: result.num_partitions for name, result in results.items() if result.error_code == ErrorCode.NONE}
-        self._respond_with_leaders(results, {} if validate_only else good, timeout_ms, partial(respond, results))
 
     def _respond_with_leaders(
         self, results: Mapping[str, HasError], counts: dict[str, int], timeout_ms: int, respond: Callable[[], None]
@@ -223,14 +217,8 @@ class TopicAdmin:
         """Check everything, then write the topic. Returns its id (if written) and assignment. Raises `ApiError`."""
         if self._metadata_cache.contains_topic(name):
             raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
-        overrides: dict[str, str] = {}
-        nulls = []
-        for key, value in (configs or {}).items():
-            if value is None:
-                nulls.append(key)
-            else:
-                overrides[key] = value
-        if nulls:
+        overrides = {key: value for key, value in (configs or {}).items() if value is not None}
+        if nulls := [key for key in configs or () if key not in overrides]:
             raise ApiError(ErrorCode.INVALID_CONFIG, f"Null value not supported for topic configs: {','.join(nulls)}")
         refuse_internal(name, overrides)
         assignment: Mapping[int, Sequence[int]]
@@ -244,12 +232,11 @@ class TopicAdmin:
             assignment = assignments
         else:
             assignment = self._place(name, num_partitions, replication_factor)
+        if validate_only or charge is not free:
+            self._zk_admin.validate_new_topic(name, assignment, overrides)
         if validate_only:
-            self._zk_admin.validate_new_topic(name, assignment, overrides)
             return None, assignment
-        if charge is not free:
-            self._zk_admin.validate_new_topic(name, assignment, overrides)
-            charge(len(assignment))
+        charge(len(assignment))
         topic_id = self._zk_admin.create_topic(name, assignment, overrides)
         logger.info("created topic %s with %d partitions: %s", name, len(assignment), dict(assignment))
         return topic_id, assignment
