@@ -59,7 +59,4 @@ def handle(call: Call[CreatePartitionsRequest]) -> None:
         call.respond(CreatePartitionsResponse(results=list({**failed, **results}.values())))
 
     charge = partial(call.charge_mutations, strict=call.version >= 3) if call.has_quotas else free
-    if good:
-        broker.topic_admin.create_partitions(good, request.timeout_ms, request.validate_only, respond, charge)
-    else:
-        respond({})
+    broker.topic_admin.create_partitions(good, request.timeout_ms, request.validate_only, respond, charge)

@@ -19,7 +19,7 @@ from odradek.broker.requests.controller_only import require_controller
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.topics.topic_admin import Charge, free
+from odradek.broker.topics.topic_admin import free
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import (
@@ -68,14 +68,8 @@ def handle(call: Call[CreateTopicsRequest]) -> None:
                 result.topic_config_error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
         call.respond(CreateTopicsResponse(topics=[everything[topic.name] for topic in request.topics]))
 
-    if good:
-        call.broker.topic_admin.create(good, request.timeout_ms, request.validate_only, respond, _charge(call))
-    else:
-        respond({})
-
-
-def _charge(call: Call[CreateTopicsRequest]) -> Charge:
-    return partial(call.charge_mutations, strict=call.version >= 6) if call.has_quotas else free
+    charge = partial(call.charge_mutations, strict=call.version >= 6) if call.has_quotas else free
+    call.broker.topic_admin.create(good, request.timeout_ms, request.validate_only, respond, charge)
 
 
 def _finish(call: Call[CreateTopicsRequest], topic: CreatableTopic, result: CreatableTopicResult) -> None:

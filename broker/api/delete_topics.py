@@ -68,10 +68,7 @@ def handle(call: Call[DeleteTopicsRequest]) -> None:
         call.respond(DeleteTopicsResponse(responses=entries))
 
     charge = partial(call.charge_mutations, strict=call.version >= 5) if call.has_quotas else free
-    if good:
-        broker.topic_admin.delete(list(good), request.timeout_ms, respond, charge)
-    else:
-        respond({})
+    broker.topic_admin.delete(list(good), request.timeout_ms, respond, charge)
 
 
 def _asked(call: Call[DeleteTopicsRequest]) -> list[tuple[str | None, bytes]]:
