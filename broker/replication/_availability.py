@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 
+from odradek.broker.replication._replica import events
 from odradek.broker.replication.partition import Partition
 from odradek.log._directory import HUNG_MS, Directory
 from odradek.log._watch import DiskWatch
@@ -23,10 +24,9 @@ class Availability:
     def __init__(self, partition_of: Callable[[TopicPartition], Partition | None]) -> None:
         self.disks = DiskWatch(SystemClock())
         """Replaced by that of the logs."""
-        self.resignations = 0
-        """Counts the calls of `resign`."""
+        self.fence = 0
+        """Counts the calls of `fence_appends`."""
         self._partition_of = partition_of
-        self._resigned_at: dict[TopicPartition, int] = {}
         self._lock = threading.Lock()
 
     def obstacle(self, tp: TopicPartition) -> Directory | None:
@@ -60,15 +60,17 @@ class Availability:
         if origin is not AppendOrigin.CLIENT or not is_worth_waiting_for(directory):
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, message)
 
-    def resign(self, leaving: Iterable[TopicPartition]) -> None:
+    def fence_appends(self, leaving: Iterable[TopicPartition]) -> None:
         """Their leadership may move while a disk is stuck. Appends that are under way must not be acknowledged."""
         with self._lock:
-            self._resigned_at.update(dict.fromkeys(leaving, self.resignations + 1))
-            self.resignations += 1
+            for partition in filter(None, map(self._partition_of, leaving)):
+                partition.replica.take(events.AppendsFenced(self.fence + 1))
+            self.fence += 1
 
-    def has_resigned(self, tp: TopicPartition, since: int) -> bool:
-        """`since` is an earlier value of `resignations`."""
-        return self._resigned_at.get(tp, 0) > since
+    def is_fenced(self, tp: TopicPartition, partition: Partition | None, since: int) -> bool:
+        """`since` is an earlier value of `fence`. A replica that is gone acknowledges nothing either."""
+        partition = partition or self._partition_of(tp)
+        return partition is None or partition.replica.state.fence > since
 
 
 def is_worth_waiting_for(directory: Directory) -> bool:

@@ -133,7 +133,7 @@ class RoleChanges:
                     applied.append(part)
                 else:
                     errors.update(dict.fromkeys((each[:2] for each in states), self._late_result(directory)))
-                    manager.partitions.availability.resign(
+                    manager.partitions.availability.fence_appends(
                         tp for _, tp, state in states if state.leader != manager.broker_id
                     )
         for part in applied:
@@ -358,7 +358,7 @@ class RoleChanges:
                     errors.update(found)
                 else:
                     errors.update(dict.fromkeys(keys, self._late_result(directory)))
-                    manager.partitions.availability.resign(keys)
+                    manager.partitions.availability.fence_appends(keys)
             return StopReplicaResponse(
                 error_code=ErrorCode.NONE,
                 partition_errors=[

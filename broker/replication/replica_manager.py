@@ -269,7 +269,7 @@ class ReplicaManager:
         else:
             for partition in self.partitions.online():
                 partition.note_disk()
-            self.partitions.availability.resign(hosted_in(self.partitions, self.disks[directory]))
+            self.partitions.availability.fence_appends(hosted_in(self.partitions, self.disks[directory]))
 
     def _take_offline(self, directory: str, failed: list[TopicPartition]) -> None:
         for partition in self.partitions.online():

@@ -85,7 +85,7 @@ class StalledReplicas:
         stalled = [each for each in availability.disks.directories if each.state.is_stalled and self._reporter.is_heard]
         leaving = sorted(filter(self._can_leave, {tp for each in stalled for tp in hosted_in(self._partitions, each)}))
         if leaving:
-            availability.resign(leaving)
+            availability.fence_appends(leaving)
         if leaving and not self._is_logged:
             logger.warning("asking to leave the ISR of %s in a stalled directory", counted(len(leaving), "partition"))
             self._is_logged = True

@@ -112,7 +112,13 @@ class DiskChanged(NamedTuple):
     disk: Disk
 
 
+class AppendsFenced(NamedTuple):
+    """Its leadership may move while a disk is stuck. `fence` rises with each such event of the broker."""
+
+    fence: int
+
+
 Event = (
     Started | Told | Leads | Follows | LeaderGone | Cleared | IsrChanged | IsrCommitted | LostRecords | DamageFound
-    | Disputes | Fetched | StoreCompared | StoreAdopted | EpochNeeded | DiskChanged
+    | Disputes | Fetched | StoreCompared | StoreAdopted | EpochNeeded | DiskChanged | AppendsFenced
 )  # fmt: skip

@@ -101,6 +101,7 @@ def _row(role: Role, own: dict[type, Callable[[ReplicaState, Any], ReplicaState]
         events.IsrChanged: (role, _isr_changed),
         events.LostRecords: (role, _lose),
         events.DiskChanged: (role, lambda state, event: state._replace(disk=event.disk)),
+        events.AppendsFenced: (role, lambda state, event: state._replace(fence=event.fence)),
         **{event: (role, effect) for event, effect in own.items()},
     }
 

@@ -82,6 +82,8 @@ class ReplicaState(NamedTuple):
     """As the candidate that led last: what it may have committed."""
     wanted_epoch: int = -1
     """The leader epoch that it needs, because the remote store has seen those before it."""
+    fence: int = 0
+    """Appends that began before this one must not be acknowledged."""
 
     @property
     def is_in_isr(self) -> bool:

@@ -6,10 +6,11 @@ Every request keeps its own offsets, errors, acks and timeout.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
+from odradek.broker.replication._availability import Availability
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.delayed_appends import _Waiter, _waiters_of
 from odradek.broker.requests._produce.admission import Produce
@@ -19,7 +20,6 @@ from odradek.broker.requests._produce.transactions import waits_for_verification
 from odradek.broker.requests.context import BrokerContext
 from odradek.log.partition._leader_appends import Run
 from odradek.log.records.validation import AppendOrigin
-from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 _CLIENT: Final = AppendOrigin.CLIENT
@@ -79,7 +79,7 @@ def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
     """Write the admitted batches and note the failures; `finish` must follow."""
     appender = broker.replica_manager.appender
     availability = appender.availability
-    resignations = availability.resignations
+    fence = availability.fence
     waits: Waits = []
     for route, run in _runs_of(produces).items():
         # To the partition that the batches were checked for, which a topic of the same name may have replaced since.
@@ -89,13 +89,13 @@ def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
             for produce in filter(run.has_failed, run.aside):
                 produce.failures[route] = appender.result_of(run, produce)
         run.batches.clear()
-    if availability.resignations == resignations:
+    if availability.fence == fence:
         return waits
-    return _fail_late(produces, waits, partial(availability.has_resigned, since=resignations))
+    return _fail_late(produces, waits, availability, fence)
 
 
-def _fail_late(produces: Sequence[Produce], waits: Waits, has_resigned: Callable[[TopicPartition], bool]) -> Waits:
-    """Fail the partitions that have resigned since, also those that were written before the call that hung.
+def _fail_late(produces: Sequence[Produce], waits: Waits, availability: Availability, fence: int) -> Waits:
+    """Fail the partitions that were fenced since `fence`, also those that were written before the call that hung.
 
     A coordinator's writes need no such check: they wait for the replicas, which have a new leader.
     """
@@ -103,7 +103,7 @@ def _fail_late(produces: Sequence[Produce], waits: Waits, has_resigned: Callable
     for produce in produces:
         for topic in produce.topics:
             for route in topic.batches:
-                if has_resigned(route.tp):
+                if availability.is_fenced(route.tp, route.partition, fence):
                     late.add(route)
                     produce.failures.setdefault(route, PartitionAppendResult(ErrorCode.NOT_LEADER_OR_FOLLOWER))
     return [(route, waiters) for route, waiters in waits if route not in late]

@@ -87,7 +87,7 @@ def test_the_controllers_probe_finds_a_directory_that_has_failed_during_a_hang(b
         broker.manager.handle_log_dir_failure(broker.home.path)
         response = RoleChanges(broker.manager).become_leader_or_follower(probe, 7, lambda *_: None)
         assert response.topics[0].partition_errors[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
-        assert broker.manager.partitions.availability.has_resigned(TP, since=0)
+        assert broker.manager.partitions.get(TP).replica.state.fence
     eventually(lambda: broker.manager.partitions.is_offline(TP))
 
 

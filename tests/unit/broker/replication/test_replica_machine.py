@@ -41,7 +41,7 @@ EVENTS = [
     *map(e.StoreCompared, StoreWait),
     *map(e.DiskChanged, Disk),
     *(e.Follows(), e.LeaderGone(4), e.Cleared(), e.LostRecords(), e.DamageFound(), e.Disputes(3, 8), e.Fetched()),
-    *(e.StoreAdopted(20), e.EpochNeeded(99)),
+    *(e.StoreAdopted(20), e.EpochNeeded(99), e.AppendsFenced(3)),
 ]
 ROLES = {e.Leads: Role.LEADER, e.Follows: Role.FOLLOWER, e.LeaderGone: Role.CANDIDATE, e.Cleared: Role.NONE}
 MAY_CHANGE = {
@@ -61,6 +61,7 @@ MAY_CHANGE = {
     e.StoreAdopted: "led_from",
     e.EpochNeeded: "wanted_epoch",
     e.DiskChanged: "disk",
+    e.AppendsFenced: "fence",
 }
 
 

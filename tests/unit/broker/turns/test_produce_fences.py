@@ -1,4 +1,4 @@
-"""A thread that a disk has stopped acknowledges nothing for a partition whose leader has resigned meanwhile."""
+"""A thread that a disk has stopped acknowledges nothing for a partition whose leadership may have moved meanwhile."""
 
 from odradek.broker.replication.partition import Partition
 from odradek.log.topic_partition import TopicPartition
@@ -14,7 +14,7 @@ def test_writes_from_before_the_call_that_hangs_fail_too(tmp_path, monkeypatch):
 
     def hang(partition, run):
         if partition.topic_partition.partition == 2:
-            broker.context.replica_manager.partitions.availability.resign(
+            broker.context.replica_manager.partitions.availability.fence_appends(
                 TopicPartition("t", number) for number in (0, 2)
             )
         return append(partition, run)
