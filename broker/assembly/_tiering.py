@@ -19,7 +19,6 @@ from odradek.broker._tiering.shared import Tiering
 from odradek.broker._tiering.tasks import RemoteTasks
 from odradek.broker.assembly._bounded_reads import BoundedReads
 from odradek.broker.assembly._purgatories import start_purgatory
-from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.http.health import Health
@@ -33,6 +32,16 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.config_providers import is_provider_key, resolve
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.scheduler import Scheduler
+
+_OPTIONS = (
+    "odradek.remote.store.access.key.id",
+    "odradek.remote.store.endpoint",
+    "odradek.remote.store.instance.role",
+    "odradek.remote.store.region",
+    "odradek.remote.store.request.timeout.ms",
+    "odradek.remote.store.secret.access.key",
+    "odradek.remote.store.session.token",
+)
 
 _CHECK_MS = 5_000
 """The least time between the checks of a store that works."""
@@ -77,7 +86,7 @@ def _start_rebuilds(context: BrokerContext, tiering: Tiering, started: Started) 
 
 def _configured(config: KafkaConfig) -> Store:
     """Unknown options are refused: with a misspelled `endpoint`, the records would go to Amazon S3."""
-    names = {name for name in (*BROKER_KEYS, *config.originals) if name.startswith(f"{SETTING}.")}
+    names = {*_OPTIONS, *(name for name in config.originals if name.startswith(f"{SETTING}."))}
     given = {name.removeprefix(f"{SETTING}."): config.originals.get(name, "") for name in names}
     placeholders = {name: text for name, text in config.unresolved.items() if name in names or is_provider_key(name)}
     try:
