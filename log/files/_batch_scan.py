@@ -31,7 +31,8 @@ from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import iter_keys
 
 READ_BYTES = 1 << 18
-_LARGE_BYTES = 1 << 23
+LARGE_BYTES = 8 << 20
+"""A damaged length must not make a check read a gigabyte into memory: above this, the next header has to confirm it."""
 UNREADABLE = "cannot be read from the disk"
 
 EpochAt = Callable[[int], int | None]
@@ -148,8 +149,7 @@ class BatchScan:
             return f"invalid size field {size - LOG_OVERHEAD}"
         if magic > 2:
             return f"unknown record format: magic {magic}"
-        # A damaged length must not make the scan read a gigabyte into memory.
-        if position + size > self._size or (size > _LARGE_BYTES and not self._may_begin(position + size)):
+        if position + size > self._size or (size > LARGE_BYTES and not self._may_begin(position + size)):
             return f"no whole batch of {size} bytes"
         data = self._bytes(position, size)
         if self.unreadable and self._is_unreadable(position, size):  # zeros can have the right checksum

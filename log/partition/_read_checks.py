@@ -14,7 +14,7 @@ from functools import partial
 from typing import Final
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files._batch_scan import EpochAt
+from odradek.log.files._batch_scan import LARGE_BYTES, EpochAt
 from odradek.log.files._checked import VALID_NS, Checked, CheckedRanges
 from odradek.log.files._order import check_batches
 from odradek.log.files._page_cache import is_cached
@@ -25,7 +25,6 @@ _REPEAT_NS: Final = _SECOND_NS // 5
 _RECHECK_NS: Final = 5 * _SECOND_NS
 _REMEMBERED_READS: Final = 32
 _SEARCHED_BYTES: Final = 16 << 10
-_LARGE_BYTES: Final = 8 << 20
 _READAHEAD_BYTES: Final = 8 << 20
 
 
@@ -72,15 +71,32 @@ class RecentReads:
         return True
 
 
-def note_evictions(segment: LogSegment, offset: int, size: int = 0, now_ns: int = 0) -> None:
-    """Call before a read from `offset` that may load pages: the system's readahead would hide that others were gone.
+def note_evictions(
+    segment: LogSegment, offset: int, size: int = 0, now_ns: int = 0, may_wait: bool = True
+) -> tuple[Checked | None, int]:
+    """Call before a search for `offset`, which loads evicted pages and so hides that they were gone.
 
-    Without the time, ranges that have expired count too.
+    Returns the checked range around the offset, if one is left, and the position up to which it has been probed. A
+    read that `may_wait` can also load the pages of other ranges, by the system's readahead. Without the time, ranges
+    that have expired count too.
     """
-    if ranges := segment.checked.valid(now_ns):
-        start = segment.offset_index.lookup(offset).position
-        for each in ranges:
-            _probe(segment, each, start, start + size + _READAHEAD_BYTES)
+    checked = segment.checked
+    known = checked.around(offset, now_ns)
+    first = 0 if known is None else known.positions.start
+    if known is not None and not _probe(segment, known, first, first + 1):  # the index may have been evicted too
+        return None, 0
+    if may_wait:
+        ranges, ahead = checked.valid(now_ns), _READAHEAD_BYTES
+    else:
+        ranges, ahead = [known] if known is not None and offset in known.offsets else [], _SEARCHED_BYTES
+    if not ranges:
+        return None, 0
+    start = segment.offset_index.lookup(offset).position
+    stop = max(start, first) + size + ahead
+    for each in ranges:
+        if not _probe(segment, each, start, stop):
+            return None, 0
+    return known, stop
 
 
 def _probe(segment: LogSegment, known: Checked, start: int, stop: int) -> bool:
@@ -95,7 +111,7 @@ def _probe(segment: LogSegment, known: Checked, start: int, stop: int) -> bool:
 class CheckedRead:
     """One read of a segment, whose batches lie before the position and the offset of `end`."""
 
-    __slots__ = ("_end", "_epoch_at", "_known", "_now_ns", "_offset", "_ranges", "_segment", "_stop")
+    __slots__ = ("_end", "_epoch_at", "_now_ns", "_offset", "_segment", "_stop")
 
     def __init__(
         self, segment: LogSegment, offset: int, end: tuple[int, int], stop: int, epoch_at: EpochAt | None, now_ns: int
@@ -103,68 +119,49 @@ class CheckedRead:
         """`stop` is the offset where known damage begins."""
         self._segment, self._offset, self._end, self._stop, self._now_ns = segment, offset, end, stop, now_ns
         self._epoch_at = None if segment.has_odd_epochs else epoch_at
-        self._ranges = segment.checked
-        self._known: Checked | None = None
 
     def run(
         self, max_size: int, max_position: int, min_one_message: bool, *, is_repeated: bool, may_wait: bool
     ) -> SegmentRead | None:
         """`LogSegment.read`, but not beyond `stop`. Raises `CorruptRecordError`, and `WouldWait` unless it may."""
-        segment = self._segment
-        if may_wait:
-            note_evictions(segment, self._offset, max_size, self._now_ns)
-            self._ranges = segment.checked
+        segment, ranges = self._segment, self._segment.checked
+        known, probed = note_evictions(segment, self._offset, max_size, self._now_ns, may_wait)
         if is_repeated or self._stop < self._end[1]:
-            self._ranges = CheckedRanges()  # it neither uses nor displaces the ranges of other readers
-        self._known, probed = self._ranges.around(self._offset, self._now_ns), 0
-        if self._known is not None:  # if its first page has been evicted, the index may have been too
-            self._probe(0, self._known.positions.start + 1)
-        if (
-            known := self._known
-        ) is not None and self._offset in known.offsets:  # before the search, which loads evicted pages
-            start = segment.offset_index.lookup(self._offset).position
-            probed = max(start, known.positions.start) + _SEARCHED_BYTES + max_size
-            self._probe(start, probed)
-        if not (may_wait or (probed and self._known)):
+            ranges, known = CheckedRanges(), None  # it neither uses nor displaces the ranges of other readers
+        elif known is None:
+            ranges = segment.checked  # new after an eviction
+        if known is None and not may_wait:
             raise WouldWait
         found = segment.read(self._offset, max_size, max_position, min_one_message=min_one_message)
         if found is None or not found.records.size:
             return found
         # A batch that does not fit is left out or of no use, so only its header counts.
         positions = range(found.position, found.position + (1 if found.first_entry_incomplete else found.records.size))
-        if 0 < probed < positions.stop:
-            self._probe(probed, positions.stop)
-        while missing := self._unchecked(positions):
+        if known is not None and probed < positions.stop and not _probe(segment, known, probed, positions.stop):
+            ranges, known = segment.checked, None  # a large batch has reached further than the search was expected to
+        while True:
+            if known is None or not known.positions.start <= positions.start <= known.positions.stop:
+                known, missing = None, positions
+            elif positions.stop > known.reach:
+                missing = range(known.positions.stop, positions.stop)
+            else:
+                return found
             if not may_wait:
                 raise WouldWait
-            if not self._ranges.wait_for_check(missing.start, segment.path):
-                found.records.size -= missing.stop - self._verify(missing)
-                break
-            self._known = self._ranges.around(self._offset, self._now_ns)
-        return found
+            if not ranges.wait_for_check(missing.start, segment.path):
+                found.records.size -= missing.stop - self._verify(missing, ranges, known)
+                return found
+            known = ranges.around(self._offset, self._now_ns)
 
-    def _probe(self, start: int, stop: int) -> None:
-        if self._known is not None and not _probe(self._segment, self._known, start, stop):
-            self._ranges, self._known = self._segment.checked, None
-
-    def _unchecked(self, positions: range) -> range:
-        known = self._known
-        if known is None or not known.positions.start <= positions.start <= known.positions.stop:
-            self._known = None
-            return positions
-        return range(known.positions.stop, positions.stop) if positions.stop > known.reach else range(0)
-
-    def _verify(self, positions: range) -> int:
+    def _verify(self, positions: range, ranges: CheckedRanges, known: Checked | None) -> int:
         """Check them, as a continuation of the known range if there is one. Returns where they end below `stop`."""
         segment, start, (size, end_offset) = self._segment, positions.start, self._end
-        known = self._known or Checked(
-            range(self._offset, self._offset), range(start, start), 0, self._now_ns + VALID_NS
-        )
+        known = known or Checked(range(self._offset, self._offset), range(start, start), 0, self._now_ns + VALID_NS)
         size = min(size, segment.intact_around(start).stop if segment.broken else segment.size)
         offsets = range(known.offsets.stop, end_offset)
         check = partial(check_batches, segment.records.open(), range(start, size), offsets, self._stop, self._epoch_at)
-        with self._ranges.running(positions):
-            if len(positions) > _LARGE_BYTES:  # a damaged length must not make it read a gigabyte into memory
+        with ranges.running(positions):
+            if len(positions) > LARGE_BYTES:
                 check(start + 1, checksums=False)
             walked = check(positions.stop, checksums=True)
             if walked.has_gap:  # or the first batch's offset is too low, which only the one before it shows
@@ -172,7 +169,5 @@ class CheckedRead:
             if (until := min(walked.position, positions.stop)) == start:
                 raise CorruptRecordError(f"{segment.path} is damaged at offset {self._stop}")
             if whole := range(known.positions.start, walked.whole_position):
-                self._ranges.add(
-                    Checked(range(known.offsets.start, walked.whole_offset), whole, until, known.expires_ns)
-                )
+                ranges.add(Checked(range(known.offsets.start, walked.whole_offset), whole, until, known.expires_ns))
         return until
