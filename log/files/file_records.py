@@ -30,8 +30,8 @@ MIN_RECORD_SIZE = 14
 MAX_FILE_SIZE = 0x7FFFFFFF
 _SCAN_BYTES = 8192
 _READ_BYTES = 1 << 20
+_BELOW_ANY_OFFSET = -(1 << 64)
 
-_OFFSET_AND_SIZE = Struct(">qi")
 _INT = Struct(">i")
 
 
@@ -153,29 +153,7 @@ class FileRecords(MovableFile):
 
     def find(self, target: int, start: int = 0) -> BatchPosition | None:
         """The first batch at or behind position `start` whose last offset is >= `target`."""
-        # The same as walk(), written out: this is the search that a read makes behind the index lookup.
-        file = self.open()
-        fd = file.fd
-        end = self.size
-        position = start
-        head, delta = _OFFSET_AND_SIZE.unpack_from, _INT.unpack_from
-        while end - position > HEADER_TO_MAGIC:
-            chunk = read_at(fd, min(_SCAN_BYTES, end - position), position, FIELDS.size)
-            at, limit = 0, len(chunk) - 27
-            if limit < 0:
-                break
-            while at <= limit:
-                offset, length = head(chunk, at)
-                if length < MIN_RECORD_SIZE:
-                    raise CorruptRecordError(f"invalid size field {length} at position {position + at} of {self.path}")
-                size = length + LOG_OVERHEAD
-                last = offset + delta(chunk, at + 23)[0] if chunk[at + 16] >= 2 else offset
-                if last >= target:
-                    found = position + at
-                    return BatchPosition(offset, last, found, size) if found + size <= end else None
-                at += size
-            position += at
-        return None
+        return next(self._walk(target, start, self.size, _SCAN_BYTES), None)
 
     def batch_at(self, position: int) -> BatchPosition | None:
         """The batch that starts at `position`, None at the end."""
@@ -186,31 +164,30 @@ class FileRecords(MovableFile):
 
         Ends silently at an incomplete batch. Raises `CorruptRecordError` if a size field is impossible.
         """
+        return self._walk(_BELOW_ANY_OFFSET, start, self.size if end is None else end, scan_bytes)
+
+    def _walk(self, target: int, position: int, end: int, scan_bytes: int) -> Iterator[BatchPosition]:
+        """`walk` without the batches that end below the offset `target`."""
         file = self.open()
-        if end is None:
-            end = self.size
-        position = start
-        chunk_start, chunk = start, b""
         while end - position > HEADER_TO_MAGIC:
-            at = position - chunk_start
-            if at + 27 > len(chunk):
-                chunk = read_at(file.fd, min(scan_bytes, end - position), position, FIELDS.size)
-                chunk_start, at = position, 0
-                if len(chunk) <= HEADER_TO_MAGIC:
+            chunk = read_at(file.fd, min(scan_bytes, end - position), position, FIELDS.size)
+            at, limit = 0, len(chunk) - FIELDS.size
+            if limit < 0:
+                if len(chunk) <= HEADER_TO_MAGIC or chunk[MAGIC_OFFSET] >= 2:
                     return
-            offset, length = _OFFSET_AND_SIZE.unpack_from(chunk, at)
-            if length < MIN_RECORD_SIZE:
-                raise CorruptRecordError(f"invalid size field {length} at position {position} of {self.path}")
-            size = length + LOG_OVERHEAD
-            if position + size > end:
-                return
-            last = offset
-            if chunk[at + 16] >= 2:
-                if at + 27 > len(chunk):
-                    return
-                last = offset + _INT.unpack_from(chunk, at + 23)[0]
-            yield BatchPosition(offset, last, position, size)
-            position += size
+                chunk, limit = chunk.ljust(FIELDS.size, b"\0"), 0  # a message of an old format can be shorter
+            while at <= limit:
+                offset, length, _, magic, delta = FIELDS.unpack_from(chunk, at)
+                if length < MIN_RECORD_SIZE:
+                    raise CorruptRecordError(f"invalid size field {length} at position {position + at} of {self.path}")
+                size = length + LOG_OVERHEAD
+                last = offset + delta if magic >= 2 else offset
+                if last >= target:
+                    if position + at + size > end:
+                        return
+                    yield BatchPosition(offset, last, position + at, size)
+                at += size
+            position += at
 
     def check_order(
         self,

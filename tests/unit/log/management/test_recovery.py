@@ -15,6 +15,7 @@ from odradek.log.files.file_records import FileRecords
 from odradek.log.files.split import split_overflowed_segment
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.records.batch import HEADER_SIZE
+from odradek.log.records.old_formats import encode_message
 from odradek.log.records.record import Record
 from odradek.log.tools.verify import Severity, Verifier
 from tests.support.batches import build_batch
@@ -298,6 +299,14 @@ def test_walk_of_large_and_small_batches(tmp_path: Path) -> None:
         assert found.offset == target
     assert records.find(len(sizes)) is None
     assert len(list(records.walk(end=sum(map(len, data)) - 1))) == len(sizes) - 1
+
+
+def test_a_search_finds_the_shortest_message_at_the_end_of_a_file(tmp_path: Path) -> None:
+    path = tmp_path / f"{0:020d}.log"
+    path.write_bytes(encode_message(0, 0, -1, None, b"value") + encode_message(0, 1, -1, None, b""))
+    records = FileRecords(str(path))
+    assert records.find(1) == records.batch_at(31) == (1, 1, 31, 26)
+    assert records.find(2) is None
 
 
 def test_directories_are_left_alone_whatever_their_names(harness: Harness) -> None:
