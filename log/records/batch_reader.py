@@ -6,8 +6,8 @@ import os
 from collections.abc import Iterator
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.records.batch import HEADER_SIZE, MIN_SIZE_FOR_MAGIC, RecordBatch, peek
-from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, RecordBatch, peek
+from odradek.log.records.old_formats import LegacyBatch, iter_entries
 
 READ_SIZE = 1 << 20
 
@@ -22,31 +22,16 @@ def read_batches(
     """
     if end is None:
         end = os.fstat(fd).st_size
-    position = start
-    chunk = b""
-    at = 0
-    while end - position >= MIN_SIZE_FOR_MAGIC:
-        if len(chunk) - at < MIN_SIZE_FOR_MAGIC:
-            chunk, at = os.pread(fd, min(read_size, end - position), position), 0
-            if len(chunk) < MIN_SIZE_FOR_MAGIC:
-                return
+    position, need = start, MIN_SIZE_FOR_MAGIC
+    while need <= end - position:
+        chunk, chunk_start = os.pread(fd, min(max(read_size, need), end - position), position), position
+        if len(chunk) < need:
+            return
         try:
-            head = peek(chunk, at)
+            for batch in iter_entries(chunk):
+                yield position, batch
+                position += batch.size_in_bytes
         except CorruptRecordError as error:
             raise CorruptRecordError(f"position {position}: {error}") from None
-        assert head is not None
-        _, size, magic = head
-        if position + size > end:
-            return
-        if len(chunk) - at < size:
-            chunk, at = os.pread(fd, min(max(read_size, size), end - position), position), 0
-            if len(chunk) < size:
-                return
-        if magic < 2:
-            yield position, LegacyBatch(chunk, at)
-        elif size < HEADER_SIZE:
-            raise CorruptRecordError(f"position {position}: a record batch of {size} bytes is smaller than its header")
-        else:
-            yield position, RecordBatch(chunk, at)
-        position += size
-        at += size
+        head = peek(chunk, position - chunk_start)
+        need = MIN_SIZE_FOR_MAGIC if head is None else head[1]
