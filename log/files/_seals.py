@@ -12,11 +12,11 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
-from odradek.log._disk import full_sync, watched_close
+from odradek.log._disk import full_sync
 from odradek.log.files.checkpoint import _checked_text, _read_checked, fsync_directory
 from odradek.log.files.handles import unlink_if_exists, write_fully
 from odradek.log.files.names import DELETED_SUFFIX, is_of_segment, offset_file, offset_of
-from odradek.log.files.spare_descriptors import open_with_spare
+from odradek.log.files.spare_descriptors import _opened
 
 # Kafka and earlier releases change segments without regard to seals, and remove `.deleted` files when they start.
 SEAL_SUFFIX = ".seal" + DELETED_SUFFIX
@@ -71,22 +71,15 @@ def lost_bases(bases: Collection[int], seals: Mapping[int, Seal], start_offset: 
 
 
 def write_seal(directory: str, base_offset: int, seal: Seal) -> None:
-    fd = open_with_spare(offset_file(directory, base_offset, SEAL_SUFFIX), os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-    try:
+    with _opened(offset_file(directory, base_offset, SEAL_SUFFIX), os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
         write_fully(fd, _checked_text(map(str, seal)))
-    finally:
-        watched_close(fd)
 
 
 def sync_seals(directory: str, base_offsets: Iterable[int]) -> None:
     """Those that exist."""
     for base in base_offsets:
-        with suppress(FileNotFoundError):
-            fd = open_with_spare(offset_file(directory, base, SEAL_SUFFIX), os.O_WRONLY)
-            try:
-                full_sync(fd)
-            finally:
-                watched_close(fd)
+        with suppress(FileNotFoundError), _opened(offset_file(directory, base, SEAL_SUFFIX), os.O_WRONLY) as fd:
+            full_sync(fd)
     fsync_directory(directory)
 
 

@@ -15,7 +15,7 @@ from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.errors import CorruptCheckpointError, StorageError
 from odradek.log.files._read_errors import read_file
 from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
-from odradek.log.files.spare_descriptors import open_with_spare, with_spare
+from odradek.log.files.spare_descriptors import _opened, open_with_spare, with_spare
 from odradek.log.records.checksum import crc32c
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
@@ -49,11 +49,8 @@ segment of a tiered log is deleted. Unlike the log directory's checkpoint, it mo
 
 def fsync_directory(path: str | os.PathLike[str]) -> None:
     """Makes the names in a directory durable. Raises OSError."""
-    fd = open_with_spare(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
+    with _opened(path, os.O_RDONLY | os.O_DIRECTORY) as fd:
         full_sync(fd)
-    finally:
-        watched_close(fd)
 
 
 def replace_file(
@@ -67,18 +64,16 @@ def replace_file(
     """
     path = os.fspath(path)
     temporary = path + ".tmp"
-    fd = open_with_spare(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-    try:
-        write_fully(fd, data)
-        if sync:
-            full_sync(fd)
-    except BaseException:
-        # A half-written temporary is of no use, and on a full disk its space is.
-        with contextlib.suppress(OSError):
-            watched(os.unlink, temporary)
-        raise
-    finally:
-        watched_close(fd)
+    with _opened(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
+        try:
+            write_fully(fd, data)
+            if sync:
+                full_sync(fd)
+        except BaseException:
+            # A half-written temporary is of no use, and on a full disk its space is.
+            with contextlib.suppress(OSError):
+                watched(os.unlink, temporary)
+            raise
     watched(os.replace, temporary, path)
     if sync if sync_name is None else sync_name:
         fsync_directory(os.path.dirname(path) or ".")

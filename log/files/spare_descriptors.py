@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from threading import RLock
 from typing import TypeVar
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched, watched_close
 
 T = TypeVar("T")
 
@@ -46,3 +46,13 @@ def with_spare(work: Callable[[], T]) -> T:
 def open_with_spare(path: str | os.PathLike[str], flags: int) -> int:
     """`os.open` by `with_spare`."""
     return with_spare(lambda: watched(os.open, path, flags, 0o644))
+
+
+@contextmanager
+def _opened(path: str | os.PathLike[str], flags: int) -> Iterator[int]:
+    """A descriptor by `open_with_spare`, for the block."""
+    fd = open_with_spare(path, flags)
+    try:
+        yield fd
+    finally:
+        watched_close(fd)

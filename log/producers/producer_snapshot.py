@@ -11,12 +11,12 @@ import struct
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
-from odradek.log._disk import full_sync, watched_close
+from odradek.log._disk import full_sync
 from odradek.log.errors import CorruptSnapshotError
 from odradek.log.files._read_errors import read_file
 from odradek.log.files.handles import file_names, pwrite_fully, write_fully
 from odradek.log.files.names import offset_in
-from odradek.log.files.spare_descriptors import open_with_spare
+from odradek.log.files.spare_descriptors import _opened
 from odradek.log.producers.producer_entry import _SNAPSHOT_ENTRY, ProducerStateEntry
 from odradek.log.records.checksum import crc32c
 
@@ -85,16 +85,13 @@ def _write(path: str | os.PathLike[str], count: int, encoded: Iterator[bytes], *
     """In parts, since new memory for all would take longer than the writes. The first has the checksum, and is last."""
     first = b"".join(islice(encoded, _PART_ENTRIES))
     crc, position = crc32c(first, crc32c(count.to_bytes(4))), _HEAD.size + len(first)
-    fd = open_with_spare(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-    try:
+    with _opened(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
         while part := b"".join(islice(encoded, _PART_ENTRIES)):
             pwrite_fully(fd, part, position)
             crc, position = crc32c(part, crc), position + len(part)
         write_fully(fd, _HEAD.pack(VERSION, crc, count) + first)
         if sync:
             full_sync(fd)
-    finally:
-        watched_close(fd)
 
 
 def read_snapshot(path: str | os.PathLike[str]) -> list[ProducerStateEntry]:

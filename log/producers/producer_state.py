@@ -15,9 +15,11 @@ from dataclasses import dataclass
 from operator import attrgetter, itemgetter
 from typing import NamedTuple, TypeVar
 
-from odradek.log._disk import full_sync, watched, watched_close
+from odradek.log._disk import full_sync, watched
 from odradek.log.errors import CorruptSnapshotError, LogError
-from odradek.log.files.spare_descriptors import open_with_spare
+from odradek.log.files.handles import rename_if_exists, unlink_if_exists
+from odradek.log.files.names import DELETED_SUFFIX
+from odradek.log.files.spare_descriptors import _opened
 from odradek.log.producers._first_batches import FirstBatches
 from odradek.log.producers.producer_entry import (
     BatchMetadata,
@@ -415,12 +417,8 @@ class ProducerStateManager:
 
     def sync_snapshot(self, offset: int) -> None:
         """Makes a snapshot durable; one that has been removed meanwhile needs it no more. Needs no lock."""
-        with contextlib.suppress(FileNotFoundError):
-            fd = open_with_spare(self.snapshot_path(offset), os.O_RDONLY)
-            try:
-                full_sync(fd)
-            finally:
-                watched_close(fd)
+        with contextlib.suppress(FileNotFoundError), _opened(self.snapshot_path(offset), os.O_RDONLY) as fd:
+            full_sync(fd)
 
     def truncate_and_reload(self, log_start_offset: int, log_end_offset: int, now_ms: int) -> None:
         """Brings the state to the newest usable snapshot at or below `log_end_offset`.
@@ -489,8 +487,7 @@ class ProducerStateManager:
     def delete_snapshot(self, offset: int) -> None:
         """Deletes the snapshot at `offset`, if there is one."""
         self._forget_snapshot(offset)
-        with contextlib.suppress(FileNotFoundError):
-            watched(os.unlink, self.snapshot_path(offset))
+        unlink_if_exists(self.snapshot_path(offset))
 
     def mark_snapshot_for_deletion(self, offset: int) -> str | None:
         """Renames the snapshot at `offset` to end in `.deleted` and returns the new path; None if there is none."""
@@ -507,17 +504,12 @@ class ProducerStateManager:
     def set_snapshot_aside(self, offset: int) -> str | None:
         """The second half, which needs only the log's `files_lock`."""
         path = self.snapshot_path(offset)
-        try:
-            watched(os.replace, path, path + ".deleted")
-        except FileNotFoundError:
-            return None
-        return path + ".deleted"
+        return path + DELETED_SUFFIX if rename_if_exists(path, path + DELETED_SUFFIX) else None
 
     def delete_marked_snapshot(self, path: str) -> None:
         """Removes what `mark_snapshot_for_deletion` has renamed; needs no lock."""
         # The partition directory may have another name by now.
-        with contextlib.suppress(FileNotFoundError):
-            watched(os.unlink, os.path.join(self.directory, os.path.basename(path)))
+        unlink_if_exists(os.path.join(self.directory, os.path.basename(path)))
 
     def _forget_snapshot(self, offset: int) -> bool:
         if offset not in self._snapshots:
