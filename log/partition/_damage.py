@@ -44,7 +44,7 @@ def stored_from(log: LogBase) -> int:
     """The recorded start, or the offset after the first segments if their files are gone."""
     segments, start = log.local.segments, log.recorded_start
     gone = {each.segment: each.last_offset + 1 for each in log.damage if each.reason == FILE_IS_GONE}
-    for segment in segments.from_floor(start) or list(segments):
+    for segment in segments.from_floor(start):
         if segment.base_offset in gone:
             start = gone[segment.base_offset]
         elif segment.size:

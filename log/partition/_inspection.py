@@ -37,7 +37,7 @@ def gaps_between(segments: LogSegments, start: int) -> list[range]:
     Compaction leaves such gaps, and so does a segment that is missing or has lost its end.
     """
     gaps = []
-    for segment, following in pairwise(segments.from_floor(start) or list(segments)):
+    for segment, following in pairwise(segments.from_floor(start)):
         end = segment.base_offset
         with suppress(CorruptRecordError):
             end = segment.read_next_offset() if segment.size else end

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Sequence
-from operator import attrgetter
 
 from odradek.log.errors import CorruptIndexError, CorruptRecordError
 from odradek.log.files.file_records import parse_batch
@@ -51,7 +49,7 @@ def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | Non
     if timestamp < 0:
         raise ValueError(f"invalid timestamp {timestamp} for an offset lookup")
     start, damaged = log.log_start_offset, {each.segment for each in damage_of(log)}
-    for segment in _segments_from(log, start):
+    for segment in log.local.segments.from_floor(start):  # earlier ones stay until retention runs
         largest = segment.max_timestamp.timestamp
         is_damaged = segment.base_offset in damaged
         if largest < timestamp and not (is_damaged and largest < 0):  # of a lost segment, no time may be known
@@ -67,15 +65,9 @@ def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | Non
     return None
 
 
-def _segments_from(log: PartitionLog, start: int) -> Sequence[LogSegment]:
-    """Without those wholly below `start`, which stay until retention runs."""
-    segments = log.segments
-    return segments[max(bisect_right(segments, start, key=attrgetter("base_offset")) - 1, 0) :]
-
-
 def _max_timestamp(log: PartitionLog) -> TimestampAndOffset | None:
     """The first record with the largest timestamp of the log, in the first such batch of its segment."""
-    segments = _segments_from(log, log.log_start_offset)
+    segments = log.local.segments.from_floor(log.log_start_offset)
     if not segments:
         return None
     latest = max(segments, key=lambda segment: segment.max_timestamp.timestamp)
