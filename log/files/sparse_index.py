@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from bisect import bisect_left, bisect_right
 from struct import Struct
 from threading import RLock
 from typing import ClassVar, Generic, TypeVar
@@ -109,23 +110,11 @@ class SparseIndex(IndexFile, Generic[E]):
             return -1
         else:
             high = hot
-        while low < high:
-            middle = (low + high + 1) // 2
-            if first_at(view, middle * size)[0] > first:
-                high = middle - 1
-            else:
-                low = middle
-        return low
+        firsts = range(0, self.entries * size, size)
+        return bisect_right(firsts, first, low + 1, high + 1, key=lambda at: first_at(view, at)[0]) - 1
 
     def _slot_of_second(self, second: int) -> int:
         """The slot of the first entry whose second integer is >= `second`; the number of entries if none."""
         view, size = self._view(), self.ENTRY_SIZE
-        at = size - _INT.size
-        low, high = 0, self.entries
-        while low < high:
-            middle = (low + high) // 2
-            if _INT.unpack_from(view, middle * size + at)[0] < second:
-                low = middle + 1
-            else:
-                high = middle
-        return low
+        seconds = range(size - _INT.size, self.used_bytes, size)
+        return bisect_left(seconds, second, key=lambda at: _INT.unpack_from(view, at)[0])
