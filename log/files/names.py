@@ -27,9 +27,7 @@ CLEAN_SHUTDOWN_FILE = ".kafka_cleanshutdown"
 LOCK_FILE = ".lock"
 MAX_NAME = 255
 _OFFSET_DIGITS, _MAX_OFFSET = 20, 2**63 - 1
-_DELETING = re.compile(r"^(\S+)-(\S+)\.(\S+)-delete$")
-_FUTURE = re.compile(r"^(\S+)-(\S+)\.(\S+)-future$")
-_STRAY = re.compile(r"^(\S+)-(\S+)\.(\S+)-stray$")
+_RENAMED = re.compile(r"^\S+-\S+\.\S+(-delete|-future|-stray)$")
 _SPARE = "spare"
 
 
@@ -116,14 +114,8 @@ def parse_dir_name(name: str) -> tuple[TopicPartition, DirectoryKind]:
     """The partition and kind that a directory name stands for. Raises `LogError` for any other name."""
     kind = DirectoryKind.CURRENT
     stem = name
-    for pattern, candidate in (
-        (_DELETING, DirectoryKind.DELETE),
-        (_FUTURE, DirectoryKind.FUTURE),
-        (_STRAY, DirectoryKind.STRAY),
-    ):
-        if pattern.match(name):
-            kind, stem = candidate, name[: name.rindex(".")]
-            break
+    if renamed := _RENAMED.match(name):
+        kind, stem = DirectoryKind(renamed[1]), name[: name.rindex(".")]
     topic, dash, number = stem.rpartition("-")
     if not dash or not topic or not (number.isascii() and number.isdigit()):
         raise LogError(

@@ -7,6 +7,9 @@ from collections.abc import Iterator, Mapping
 
 _ESCAPES = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 _LINE_END = re.compile(r"\r\n|\r|\n")
+_ENTRY = re.compile(r"((?:\\.?|[^\\=: \t\f]+)*)[ \t\f]*[=:]?[ \t\f]*(.*)")
+"""A key, which ends at the first separator or blank that is not escaped, and a value. It matches every line."""
+_ESCAPE = re.compile(r"\\(?:u(.{0,4})|(.))")
 _TO_ESCAPE = {"\t": "\\t", "\n": "\\n", "\r": "\\r", "\f": "\\f"}
 
 
@@ -17,7 +20,7 @@ def parse_properties(text: str) -> dict[str, str]:
     """
     properties: dict[str, str] = {}
     for line in _logical_lines(text):
-        key, value = _split(line)
+        key, value = _ENTRY.findall(line)[0]
         properties[_unescape(key)] = _unescape(value)
     return properties
 
@@ -39,46 +42,22 @@ def _logical_lines(text: str) -> Iterator[str]:
         yield "".join(pending)
 
 
-def _split(line: str) -> tuple[str, str]:
-    escaped = False
-    for index, character in enumerate(line):
-        if escaped:
-            escaped = False
-        elif character == "\\":
-            escaped = True
-        elif character in "=: \t\f":
-            rest = line[index:].lstrip(" \t\f")
-            if rest[:1] in ("=", ":"):
-                rest = rest[1:].lstrip(" \t\f")
-            return line[:index], rest
-    return line, ""
-
-
 def _unescape(text: str) -> str:
     if "\\" not in text:
         return text
-    out: list[str] = []
-    position = 0
-    while position < len(text):
-        character = text[position]
-        position += 1
-        if character != "\\" or position >= len(text):
-            out.append(character)
-            continue
-        character = text[position]
-        position += 1
-        if character == "u":
-            digits = text[position : position + 4]
-            if len(digits) < 4:
-                raise ValueError(f"truncated unicode escape in {text!r}")
-            if not re.fullmatch("[0-9a-fA-F]{4}", digits):
-                raise ValueError(f"malformed unicode escape \\u{digits}: expected four hexadecimal digits")
-            out.append(chr(int(digits, 16)))
-            position += 4
-        else:
-            out.append(_ESCAPES.get(character, character))
+
+    def character(escape: re.Match[str]) -> str:
+        digits, other = escape.groups()
+        if digits is None:
+            return _ESCAPES.get(other, other)
+        if len(digits) < 4:
+            raise ValueError(f"truncated unicode escape in {text!r}")
+        if not re.fullmatch("[0-9a-fA-F]{4}", digits):
+            raise ValueError(f"malformed unicode escape \\u{digits}: expected four hexadecimal digits")
+        return chr(int(digits, 16))
+
     # Two escapes of a surrogate pair are one character.
-    return "".join(out).encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")
+    return _ESCAPE.sub(character, text).encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")
 
 
 def format_properties(values: Mapping[str, str], comment: str = "") -> str:
