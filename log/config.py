@@ -186,16 +186,10 @@ _SPECIAL: dict[str, Callable[[str], Any]] = {
     "cleanup.policy": _policies,
     "compression.type": _one_of("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"),
     "message.timestamp.type": _one_of("CreateTime", "LogAppendTime"),
-    "message.downconversion.enable": _boolean,
-    "preallocate": _boolean,
-    "remote.log.copy.disable": _boolean,
-    "remote.log.delete.on.disable": _boolean,
-    "remote.storage.enable": _boolean,
-    "unclean.leader.election.enable": _boolean,
-    "min.cleanable.dirty.ratio": parse_double,
 }
+_BY_TYPE: dict[object, Callable[[str], Any]] = {"bool": _boolean, "int": parse_integer, "float": parse_double}
 _PARSERS: dict[str, Callable[[str], Any]] = {
-    name.replace("_", "."): _SPECIAL.get(name.replace("_", "."), parse_integer)
+    name.replace("_", "."): _SPECIAL.get(name.replace("_", ".")) or _BY_TYPE[setting.type]
     for name, setting in LogConfig.__dataclass_fields__.items()
     if setting.init and not name.startswith("_")
 }
