@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -104,18 +104,8 @@ def check_meta_properties(
     stored = next(iter(ids), None)
     if stored is not None and broker_id >= 0 and stored != broker_id:
         raise InconsistentMetadataError(f"the log directories belong to broker {stored}, but broker.id is {broker_id}")
-    duplicate = _first_duplicate(content.directory_id for content in known.values())
-    if duplicate is not None:
-        raise InconsistentMetadataError(f"two log directories have the directory.id {duplicate}")
+    directory_ids = [content.directory_id for content in known.values()]
+    for number, each in enumerate(directory_ids):
+        if each is not None and each in directory_ids[:number]:
+            raise InconsistentMetadataError(f"two log directories have the directory.id {each}")
     return stored
-
-
-def _first_duplicate(ids: Iterable[str | None]) -> str | None:
-    seen: set[str] = set()
-    for item in ids:
-        if item is None:
-            continue
-        if item in seen:
-            return item
-        seen.add(item)
-    return None

@@ -435,9 +435,7 @@ class LogSegment:
         self.offset_index.truncate_to(offset)
         self.time_index.truncate_to(offset)
         self.txn_index.truncate_to(offset)
-        # More entries will come.
-        self.offset_index.grow_to_maximum()
-        self.time_index.grow_to_maximum()
+        self.become_active()  # more entries will come
         self._recent, self._window = None, _CLOSED
         cut = self.records.truncate(position) if position < self.size else 0
         self.checked = CheckedRanges()

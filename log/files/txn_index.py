@@ -142,8 +142,7 @@ class TransactionIndex(MovableFile):
         with self._lock:
             if watched(os.path.exists, self.path):
                 self._cut(0)
-            self._sums = None
-            TransactionIndex.revision = object()
+            self.reopen()
 
     def check(self) -> None:
         """Raises CorruptIndexError when an entry lies before the segment (the segment is then recovered) and
@@ -171,7 +170,7 @@ class TransactionIndex(MovableFile):
                 self._dirty = False
 
     def reopen(self) -> None:
-        """The file has been replaced."""
+        """The file has been replaced or cut."""
         with self._lock:
             self._sums = None
             TransactionIndex.revision = object()
@@ -236,8 +235,7 @@ class TransactionIndex(MovableFile):
     def _cut(self, size: int) -> None:
         self._dirty = True
         watched(os.truncate, self.path, size)
-        self._sums = None
-        TransactionIndex.revision = object()
+        self.reopen()
 
 
 def _ends_search(txn: AbortedTxn, end: int) -> bool:

@@ -118,10 +118,7 @@ class Append:
         if isinstance(outcome, Exception):
             raise outcome
         assert checked is not None, "the batch has not been appended"
-        return outcome or LogAppendInfo(
-            self.first_offset, self.last_offset, checked.max_timestamp, self.last_offset, -1, log_start_offset,
-            leader_epoch, len(checked.data), False, checked.conversion,
-        )  # fmt: skip
+        return outcome or _details(checked, self.first_offset, log_start_offset, leader_epoch)
 
 
 class MarkerAppend(Append):

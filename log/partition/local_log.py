@@ -418,9 +418,7 @@ class LocalLog:
         self.truncations += 1
         doomed = [segment for segment in self.segments if segment.base_offset > offset]
         self.remove_and_delete(doomed[::-1], asynchronously=True, reason=f"truncation to {offset}")
-        active = self.segments.active
-        active.truncate_to(offset)
-        active.become_active()
+        self.segments.active.truncate_to(offset)
         self.update_log_end_offset(offset)
         return doomed
 
