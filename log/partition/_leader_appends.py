@@ -19,7 +19,6 @@ from types import MappingProxyType
 from typing import Any, Final
 
 from odradek.log.errors import InvalidTxnStateError, RecordBatchTooLargeError
-from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.earlier_batches import recall_earlier_batches
 from odradek.log.producers.producer_entry import (
@@ -202,11 +201,6 @@ class Run:
             batch = self.batches[sender]
             return _details(batch, self.offsets[sender], self.log_start_offset, leader_epoch)
         return outcome
-
-
-def revision_of(env: LogEnvironment) -> object:
-    """Stays the same object until the settings or the topic id of a log change."""
-    return env.revision
 
 
 def write_run(log: PartitionLog, run: Run, batches: dict[Any, CheckedBatch], leader_epoch: int) -> None:

@@ -37,9 +37,6 @@ class MissingRanges(tuple[Missing, ...]):
     def of(self, *causes: Cause) -> list[range]:
         return [each.offsets for each in self if each.cause in causes]
 
-    def replacing(self, causes: Iterable[Cause], entries: Iterable[Missing] = ()) -> MissingRanges:
-        return MissingRanges((*(each for each in self if each.cause not in causes), *entries))
-
 
 NOTHING_MISSING = MissingRanges()
 GAPS = Cause.SHRUNK, Cause.UNEXPLAINED

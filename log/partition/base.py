@@ -21,7 +21,7 @@ from odradek.log.files._damage_file import Damage
 from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, DirectoryKind, is_of_segment, offset_of, parse_dir_name
 from odradek.log.files.open_file_bound import NO_DESCRIPTOR
-from odradek.log.partition._missing import NOTHING_MISSING, Cause, Missing
+from odradek.log.partition._missing import NOTHING_MISSING, Cause, Missing, MissingRanges
 from odradek.log.partition._notes import LogNotes
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local_log import LocalLog
@@ -225,7 +225,8 @@ class LogBase:
     def _set_missing(self, cause: Cause, found: list[tuple[range, Damage | None]]) -> None:
         if found or self.missing.of(cause):
             with self.files_lock:
-                self.missing = self.missing.replacing([cause], (Missing(cause, *each) for each in found))
+                others = (each for each in self.missing if each.cause is not cause)
+                self.missing = MissingRanges((*others, *(Missing(cause, *each) for each in found)))
 
     @property
     def has_failed(self) -> bool:

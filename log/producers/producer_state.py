@@ -288,15 +288,13 @@ class ProducerStateManager:
 
     def on_high_watermark_updated(self, high_watermark: int) -> None:
         """Transactions whose marker is below the high watermark are stable."""
-        self._remove_unreplicated(high_watermark)
-
-    def _remove_unreplicated(self, offset: int) -> None:
         if self._unstable is not None:
-            self._unstable.remove_unreplicated(offset)
+            self._unstable.remove_unreplicated(high_watermark)
 
     def on_log_start_offset_incremented(self, log_start_offset: int) -> None:
         """Transactions that ended below the new log start are forgotten."""
-        self._remove_unreplicated(log_start_offset)
+        if self._unstable is not None:
+            self._unstable.remove_unreplicated(log_start_offset)
         self.map_end_offset = max(self.map_end_offset, log_start_offset)
         latest = self.latest_snapshot_offset
         self._last_snapshot_offset = log_start_offset if latest is None else latest

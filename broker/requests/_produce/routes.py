@@ -9,7 +9,6 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_topics import is_other_topic
 from odradek.log.config import LogConfig
-from odradek.log.partition._leader_appends import revision_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._batch_checks import concerns_of
 from odradek.log.records._budget import TooCostlyError
@@ -56,7 +55,7 @@ class Routes:
         self._is_costly = is_costly
         self._snapshot = broker.metadata_cache.snapshot
         self._of_partitions = broker.replica_manager.partitions._revision
-        self._of_logs = revision_of(broker.replica_manager.log_manager.env)
+        self._of_logs = broker.replica_manager.log_manager.env.revision
         self.topics: dict[str | bytes, tuple[str | None, dict[int, Route]]] = {}
 
     def current(self) -> Routes:
@@ -66,7 +65,7 @@ class Routes:
         if (
             self._snapshot is broker.metadata_cache.snapshot
             and self._of_partitions is replicas.partitions._revision
-            and self._of_logs is revision_of(replicas.log_manager.env)
+            and self._of_logs is replicas.log_manager.env.revision
         ):
             return self
         return Routes(broker, self._is_costly)
