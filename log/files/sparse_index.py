@@ -8,6 +8,7 @@ from struct import Struct
 from threading import RLock
 from typing import ClassVar, Generic, TypeVar
 
+from odradek.log._disk import watched
 from odradek.log.files.index_file import WARM_BYTES, IndexFile
 from odradek.log.files.open_file_bound import OpenFileBound
 
@@ -66,8 +67,7 @@ class SparseIndex(IndexFile, Generic[E]):
         """Take the entries, up to a preallocated tail, from the file that has the name now, or from an empty one."""
         with self._lock:
             self.close_handles()
-            with open(self._open(os.O_RDONLY | os.O_CREAT), "rb") as file:
-                content = file.read()
+            content = watched(_read_and_close, self._open(os.O_RDONLY | os.O_CREAT))
             self._length, self._last = len(content), None
             self.entries = min(-(-len(content.rstrip(b"\0")) // self.ENTRY_SIZE), self._length // self.ENTRY_SIZE)
             _, self.max_entries = self._sizes(max(self.max_size, self._length))
@@ -118,3 +118,8 @@ class SparseIndex(IndexFile, Generic[E]):
         view, size = self._view(), self.ENTRY_SIZE
         seconds = range(size - _INT.size, self.used_bytes, size)
         return bisect_left(seconds, second, key=lambda at: _INT.unpack_from(view, at)[0])
+
+
+def _read_and_close(fd: int) -> bytes:
+    with open(fd, "rb") as file:
+        return file.read()

@@ -7,6 +7,7 @@ import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from odradek.log._disk import watched
@@ -76,7 +77,7 @@ class SegmentCheck:
         self.seal = Seal(0, expected.offsets.stop, 0, -1)
         """Of the files as they are once `rebuilt` is stored."""
         self._directory = directory
-        self._read_at = read_at or os.pread
+        self._read_at = read_at or partial(watched, os.pread)
 
     @property
     def has_wrong_aborts(self) -> bool:

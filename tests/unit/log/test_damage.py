@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from odradek.log import _disk
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
 from odradek.log.management._splice import holes_of, record_loss
@@ -339,3 +340,19 @@ def test_a_check_does_not_read_the_preallocated_ends_of_indexes(tmp_path):
     with open(index.path, "r+b") as file:
         os.pwrite(file.fileno(), (1).to_bytes(8), index.used_bytes - 12)
     assert list(inspect_segment(log, 0).faults) == [".timeindex"]
+
+
+@pytest.mark.parametrize("suffix", [".log", ".index", ".timeindex"])
+def test_the_disk_watch_sees_the_reads_that_a_cut_makes_under_the_lock(log, monkeypatch, suffix):
+    class Calls(dict):
+        def __setitem__(self, key, call):
+            reads.update([_disk.path_of(call[1])] if "read" in getattr(call[0], "__name__", "") else [])
+            super().__setitem__(key, call)
+
+    reads, segment = set(), log.segments[0]
+    monkeypatch.setattr(_disk, "CALLS", Calls())
+    if suffix == ".log":
+        inspect_segment(log, 0)
+    else:
+        segment.reopen_files()
+    assert os.path.realpath(Path(segment.path).with_suffix(suffix)) in set(map(os.path.realpath, reads))
