@@ -193,7 +193,7 @@ class Controller(ControllerRequests):
 
     def _elect(self) -> None:
         config, context = self._config, self.context
-        self._active_id = self._read_controller_id()
+        self._follow_znode()
         if self._active_id != NO_CONTROLLER:
             logger.debug("Broker %d is controller, not running for election", self._active_id)
             return
@@ -304,8 +304,12 @@ class Controller(ControllerRequests):
         self.context.reset()
 
     def _maybe_resign(self) -> None:
-        was_active = self.is_active
         self._zk.exists(paths.CONTROLLER)
+        self._follow_znode()
+
+    def _follow_znode(self) -> None:
+        """Read who is controller, and end a term that is over. So only the active controller has an epoch."""
+        was_active = self.is_active
         self._active_id = self._read_controller_id()
         if not was_active or self.is_active:
             return
@@ -320,7 +324,7 @@ class Controller(ControllerRequests):
 
     def _move_controller(self) -> None:
         """Resign and delete `/controller`, so that another broker can be elected."""
-        self._active_id = self._read_controller_id()
+        self._follow_znode()
         if not self.is_active:
             logger.warning("No need to resign: this broker is no longer the controller")
             return

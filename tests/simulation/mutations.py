@@ -188,6 +188,7 @@ def the_expired_controller_goes_on(patch: Patch) -> None:
     """It neither resigns nor is its queue cleared, and it answers from memory."""
     patch.setattr(Controller, "_expire", lambda self: None)
     patch.setattr(Controller, "_maybe_resign", lambda self: None)
+    patch.setattr(Controller, "_follow_znode", lambda self: setattr(self, "_active_id", self._read_controller_id()))
     real = ZnodeAccess.fenced
     patch.setattr(ZnodeAccess, "fenced", lambda self, requests, _: real(self, requests, UNFENCED))
 

@@ -145,6 +145,33 @@ def test_failed_failover_gives_the_controllership_up(make: MakeHarness) -> None:
     harness.run_until(lambda: harness.controller.is_active, "election")
 
 
+def overtake(harness: Harness) -> None:
+    """Broker 2 becomes the controller."""
+    rival = harness.make_client()
+    rival.session.submit([Delete(paths.CONTROLLER)])
+    rival.register_controller(2, 1000)
+
+
+def test_a_failover_that_fails_after_another_broker_has_won_leaves_nothing_behind(make, monkeypatch):
+    def fail(brokers):
+        overtake(harness)
+        raise OSError("no channel")
+
+    harness = make()
+    harness.register(1)
+    monkeypatch.setattr(harness.channels, "start", fail)
+    harness.controller.startup(own_thread=False)
+    harness.settle()
+    assert (harness.controller.active_controller_id, harness.controller.epoch, harness.context.brokers) == (2, 0, {})
+
+
+def test_a_controller_that_is_replaced_just_before_it_runs_for_election_resigns(cluster):
+    overtake(cluster)
+    cluster.controller._elect()  # as at the end of a late Reelect event
+    cluster.settle()
+    assert (cluster.controller.active_controller_id, cluster.controller.epoch, cluster.channels.brokers) == (2, 0, {})
+
+
 def test_session_expiry(zookeeper: str, cluster: Harness, make: MakeHarness) -> None:
     cluster.create_topic("t", {0: [1, 2]})
     old_epoch = cluster.context.brokers[1].epoch
