@@ -77,24 +77,22 @@ class IsrChanges:
             return AlterPartitionResponse(error_code=top_level)
         take_reports(self._core, self._reassignment, request.broker_id, carried(request, Reports))
         wishes = list(self._wishes(request, version))
-        outcomes: dict[int, PartitionState | ErrorCode] = {}
-        writes: dict[TopicPartition, PartitionState] = {}
-        position: dict[TopicPartition, int] = {}
-        for number, wish in enumerate(wishes):
-            outcome = self._check(wish, version)
-            if outcome is not None:
-                outcomes[number] = outcome
-            elif wish.partition is not None:
-                writes[wish.partition] = self._successor(wish.partition, wish.state)
-                position[wish.partition] = number
+        checked = [self._check(wish, version) for wish in wishes]
+        writes = {
+            wish.partition: self._successor(wish.partition, wish.state)
+            for wish, outcome in zip(wishes, checked, strict=True)
+            if outcome is None and wish.partition is not None
+        }
         results = write_states(self._core.context, self._core.zk, writes)
         self.refresh([partition for partition, written in results.items() if written is Code.BAD_VERSION])
+        answers: dict[TopicPartition | None, PartitionState | ErrorCode] = {}
         for partition, written in results.items():
-            outcomes[position[partition]] = _written(partition, written)
+            answers[partition] = _written(partition, written)
             if isinstance(written, PartitionState):
                 self._core.context.set_leadership(partition, written)
         if known := [wish.partition for wish in wishes if wish.partition is not None]:
             self._core.send_update_metadata(known)
+        outcomes = [answers[wish.partition] if it is None else it for wish, it in zip(wishes, checked, strict=True)]
         return _response(wishes, outcomes)
 
     def _successor(self, partition: TopicPartition, wanted: PartitionState) -> PartitionState:
@@ -200,13 +198,12 @@ def _written(partition: TopicPartition, result: PartitionState | Code) -> Partit
     return ErrorCode.UNKNOWN_SERVER_ERROR
 
 
-def _response(wishes: Sequence[_Wish], outcomes: dict[int, PartitionState | ErrorCode]) -> AlterPartitionResponse:
+def _response(wishes: Sequence[_Wish], outcomes: Sequence[PartitionState | ErrorCode]) -> AlterPartitionResponse:
     topics: dict[tuple[str, bytes], TopicDataResponse] = {}
-    for number, wish in enumerate(wishes):
+    for wish, outcome in zip(wishes, outcomes, strict=True):
         name = wish.topic_name or (wish.partition.topic if wish.partition else "")
         key = (name, wish.topic_id or ZERO_UUID)
         topic = topics.setdefault(key, TopicDataResponse(topic_name=name, topic_id=key[1]))
-        outcome = outcomes[number]
         answer = PartitionDataResponse(partition_index=wish.index)
         if isinstance(outcome, PartitionState):
             answer.leader_id = outcome.leader

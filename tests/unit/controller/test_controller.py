@@ -217,6 +217,7 @@ def alter(
     broker_epoch: int | None = None,
     recovery_state: int = 0,
     epochs: Mapping[int, int] = MappingProxyType({}),
+    copies: int = 1,
 ) -> AlterPartitionResponse:
     known = cluster.context.leadership[partition]
     data = PartitionDataRequest(
@@ -238,7 +239,7 @@ def alter(
             TopicDataRequest(
                 topic_name=partition.topic if version < 2 else "",
                 topic_id=cluster.context.topic_ids[partition.topic] if version >= 2 else bytes(16),
-                partitions=[data],
+                partitions=[data] * copies,
             )
         ],
     )
@@ -262,6 +263,14 @@ def test_alter_partition(cluster: Harness) -> None:
     again = alter(cluster, tp("t-0"), 1, [1, 2], partition_epoch=0).topics[0].partitions[0]
     assert (again.error_code, again.partition_epoch) == (0, 1)
     assert cluster.state(tp("t-0")).partition_epoch == 1
+
+
+def test_a_partition_that_is_altered_twice_in_one_request_is_written_once(cluster):
+    cluster.create_topic("t", {0: [1, 2, 3]})
+    response = alter(cluster, tp("t-0"), 1, [1, 2], copies=2)
+    assert response.error_code == ErrorCode.NONE
+    answers = [(each.error_code, each.isr, each.partition_epoch) for each in response.topics[0].partitions]
+    assert answers == [(ErrorCode.NONE, [1, 2], 1)] * 2
 
 
 def test_alter_partition_refusals(cluster: Harness) -> None:
