@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import partial
 
 from odradek.controller._replica_reports import take_reports
+from odradek.controller._term import ChangeWatches
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.reassignment import Reassignment
@@ -15,7 +17,6 @@ from odradek.controller.zk import paths
 from odradek.controller.zk._registrations import Registration, current_registrations, read_registrations
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.payloads import BrokerInfo, PartitionState, PayloadError
-from odradek.controller.zk.session import DataHandler
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Reports, carried
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -33,32 +34,23 @@ class BrokerChanges:
         self._core = core
         self._deletion = deletion
         self._reassignment = reassignment
-        self._watched: set[int] = set()
+        self._watches = ChangeWatches(core, ControllerState.BROKER_CHANGE)
 
     # -- watches of the registrations ----------------------------------------------------------------------------------
 
     def watch(self, brokers: Iterable[int]) -> None:
         """Watch registrations for changed data; the `exists` arms the watch."""
         for broker in sorted(brokers):
-            self._watched.add(broker)
-
-            def changed(broker: int = broker) -> None:
-                self._core.enqueue(
-                    f"BrokerModifications({broker})",
-                    ControllerState.BROKER_CHANGE,
-                    lambda: self.registration_changed(broker),
-                )
-
-            self._core.zk.session.register_data_handler(DataHandler(paths.broker_id(broker), on_changed=changed))
-            self._core.zk.exists(paths.broker_id(broker))
+            path = paths.broker_id(broker)
+            self._watches.add(path, f"BrokerModifications({broker})", partial(self.registration_changed, broker))
+            self._core.zk.exists(path)
 
     def unwatch(self, brokers: Iterable[int]) -> None:
         for broker in brokers:
-            self._watched.discard(broker)
-            self._core.zk.session.unregister_data_handler(paths.broker_id(broker))
+            self._watches.remove(paths.broker_id(broker))
 
     def stop_watching(self) -> None:
-        self.unwatch(list(self._watched))
+        self._watches.clear()
 
     # -- reading -------------------------------------------------------------------------------------------------------
 
@@ -96,8 +88,6 @@ class BrokerChanges:
     def brokers_changed(self) -> None:
         """Registrations came or went below `/brokers/ids`."""
         core, context = self._core, self._core.context
-        if context.epoch == 0:
-            return
         current = self.read_all()
         new = sorted(current.keys() - context.brokers.keys())
         dead = sorted(context.brokers.keys() - current.keys())
@@ -147,8 +137,6 @@ class BrokerChanges:
     def registration_changed(self, broker_id: int) -> None:
         """Endpoints or features of a broker changed: everybody has to know."""
         core, context = self._core, self._core.context
-        if context.epoch == 0:
-            return
         try:
             changed = core.zk.broker(broker_id)
         except PayloadError:
@@ -165,8 +153,6 @@ class BrokerChanges:
     def log_dirs_failed(self) -> None:
         """Brokers reported a failed log directory: ask them, by LeaderAndIsr, which replicas are gone."""
         core, context = self._core, self._core.context
-        if context.epoch == 0:
-            return
         names = core.zk.log_dir_event_names()
         try:
             brokers = core.zk.log_dir_event_brokers(names)
@@ -179,8 +165,6 @@ class BrokerChanges:
     def leader_and_isr_answered(self, broker: int, response: LeaderAndIsrResponse) -> None:
         """Partitions answered with KAFKA_STORAGE_ERROR are on a failed directory of that broker."""
         context = self._core.context
-        if context.epoch == 0:
-            return
         if response.error_code != ErrorCode.NONE:
             logger.error("Broker %d refused LeaderAndIsr: %s", broker, ErrorCode.of(response.error_code).name)
             return

@@ -10,11 +10,13 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.controller import gauges
 from odradek.controller._ballots import Timing
 from odradek.controller._replica_reports import elect_waiting
+from odradek.controller._term import enqueue_in_term
 from odradek.controller.broker_changes import BrokerChanges
 from odradek.controller.broker_channels import BrokerChannels
 from odradek.controller.config import ControllerConfig
@@ -217,7 +219,10 @@ class Controller(ControllerRequests):
         """Take over: handlers first, then reads, so that no change in between is missed."""
         zk, context, core = self._zk, self.context, self._core
         self._features.setup()
-        self._register_handlers()
+        for children in self._child_handlers:
+            zk.session.register_child_handler(children)
+        for request in self._request_handlers:
+            zk.session.register_data_handler(request)
         zk.exists(paths.PREFERRED_ELECTION)
         zk.exists(paths.REASSIGN_PARTITIONS)
         zk.delete_log_dir_events(zk.log_dir_event_names(), core.fence)
@@ -252,54 +257,47 @@ class Controller(ControllerRequests):
                 ineligible.add(topic)
         return queued - unknown, ineligible
 
-    def _register_handlers(self) -> None:
-        session, state = self._zk.session, ControllerState
-        for path, name, kind, process in (
+    @property
+    def _child_handlers(self) -> list[ChildHandler]:
+        """For the znodes whose children the active controller watches."""
+        state, delete = ControllerState, partial(self._topics.deletion_requested, self._deletion)
+        table = (
             (paths.BROKER_IDS, "BrokerChange", state.BROKER_CHANGE, self._brokers.brokers_changed),
             (paths.TOPICS, "TopicChange", state.TOPIC_CHANGE, self._topics.topics_changed),
-            (paths.DELETE_TOPICS, "TopicDeletion", state.TOPIC_DELETION, self._topic_deletion_requested),
+            (paths.DELETE_TOPICS, "TopicDeletion", state.TOPIC_DELETION, delete),
             (paths.LOG_DIR_EVENTS, "LogDirEventNotification", state.LOG_DIR_CHANGE, self._brokers.log_dirs_failed),
             (paths.ISR_CHANGES, "IsrChangeNotification", state.ISR_CHANGE, self._isr.notified),
-        ):
-            session.register_child_handler(ChildHandler(path, self._putter(name, kind, process)))
-        session.register_data_handler(
-            DataHandler(
-                paths.PREFERRED_ELECTION,
-                on_created=self._putter(
-                    "ReplicaLeaderElection(znode)", state.MANUAL_LEADER_BALANCE, self._elections.from_znode
-                ),
-            )
         )
-        session.register_data_handler(
-            DataHandler(
-                paths.REASSIGN_PARTITIONS,
-                on_created=self._putter(
-                    "ZkPartitionReassignment", state.ALTER_PARTITION_REASSIGNMENT, self._reassignment.from_znode
-                ),
-            )
-        )
+        return [ChildHandler(path, self._putter(name, kind, process)) for path, name, kind, process in table]
 
-    def _topic_deletion_requested(self) -> None:
-        self._topics.deletion_requested(self._deletion)
+    @property
+    def _request_handlers(self) -> list[DataHandler]:
+        """For the znodes whose creation asks the active controller for work."""
+        state = ControllerState
+        elect = self._putter("ReplicaLeaderElection(znode)", state.MANUAL_LEADER_BALANCE, self._elections.from_znode)
+        move = self._putter(
+            "ZkPartitionReassignment", state.ALTER_PARTITION_REASSIGNMENT, self._reassignment.from_znode
+        )
+        return [
+            DataHandler(paths.PREFERRED_ELECTION, on_created=elect),
+            DataHandler(paths.REASSIGN_PARTITIONS, on_created=move),
+        ]
 
     def _resign(self) -> None:
         """Stop everything and forget everything; `/controller` and the other brokers are left alone."""
         session = self._zk.session
         if self.context.epoch:
             logger.info("Resigning as controller of epoch %d", self.context.epoch)
-        session.unregister_child_handler(paths.ISR_CHANGES)
-        session.unregister_data_handler(paths.REASSIGN_PARTITIONS)
-        session.unregister_data_handler(paths.PREFERRED_ELECTION)
-        session.unregister_child_handler(paths.LOG_DIR_EVENTS)
+        for children in self._child_handlers:
+            session.unregister_child_handler(children.path)
+        for request in self._request_handlers:
+            session.unregister_data_handler(request.path)
         self._brokers.stop_watching()
+        self._topics.stop_watching()
+        self._reassignment.stop_watching()
         if self._rebalance_task is not None:
             self._rebalance_task.cancel()
             self._rebalance_task = None
-        self._reassignment.stop_watching()
-        session.unregister_child_handler(paths.TOPICS)
-        self._topics.stop_watching()
-        session.unregister_child_handler(paths.DELETE_TOPICS)
-        session.unregister_child_handler(paths.BROKER_IDS)
         self._channels.shutdown()
         self.context.reset()
 
@@ -379,7 +377,8 @@ class Controller(ControllerRequests):
     # -- answers of brokers (on channel threads) -----------------------------------------------------------------------
 
     def _leader_and_isr_answered(self, broker: int, response: LeaderAndIsrResponse) -> None:
-        self._core.enqueue(
+        enqueue_in_term(
+            self._core,
             f"LeaderAndIsrResponseReceived({broker})",
             ControllerState.LEADER_AND_ISR_RESPONSE,
             lambda: self._brokers.leader_and_isr_answered(broker, response),
@@ -398,15 +397,14 @@ class Controller(ControllerRequests):
             if (partition := TopicPartition(error.topic_name, error.partition_index)) in deleted
         }
         if codes:
-            self._core.enqueue(
+            enqueue_in_term(
+                self._core,
                 f"TopicDeletionStopReplicaResponseReceived({broker})",
                 ControllerState.TOPIC_DELETION,
                 lambda: self._replicas_deleted(broker, codes),
             )
 
     def _replicas_deleted(self, broker: int, codes: Mapping[TopicPartition, int]) -> None:
-        if not self.is_active:
-            return
         started = self.context.topics_deletion_started
         failed = [item for item, code in codes.items() if item.topic in started and code != ErrorCode.NONE]
         done = [item for item, code in codes.items() if item.topic in started and code == ErrorCode.NONE]
@@ -425,17 +423,10 @@ class Controller(ControllerRequests):
     # -- rebalancing ---------------------------------------------------------------------------------------------------
 
     def _schedule_rebalance(self, delay_ms: int) -> None:
-        self._rebalance_task = self._scheduler.schedule_once(
-            "auto-leader-rebalance-task",
-            lambda: self._core.enqueue(
-                "AutoPreferredReplicaLeaderElection", ControllerState.AUTO_LEADER_BALANCE, self._rebalance
-            ),
-            delay_ms,
-        )
+        put = self._putter("AutoPreferredReplicaLeaderElection", ControllerState.AUTO_LEADER_BALANCE, self._rebalance)
+        self._rebalance_task = self._scheduler.schedule_once("auto-leader-rebalance-task", put, delay_ms)
 
     def _rebalance(self) -> None:
-        if not self.is_active:
-            return
         try:
             self._elections.rebalance()
         finally:
@@ -444,7 +435,7 @@ class Controller(ControllerRequests):
     # -- events --------------------------------------------------------------------------------------------------------
 
     def _putter(self, name: str, state: ControllerState, process: Callable[[], object]) -> Callable[[], None]:
-        return lambda: self._put_if_active(name, state, process)
+        return lambda: enqueue_in_term(self._core, name, state, process)
 
     def _event_failed(self, event: Event, error: Exception) -> None:
         if isinstance(error, ControllerMovedError):

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
 
+from odradek.controller._term import enqueue_in_term
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.partition_state_machine import StateChangeFailed
@@ -97,13 +98,9 @@ class LeaderElections:
     def finish_znode(self) -> None:
         self._core.zk.delete_preferred_election(self._core.fence)
         # Our own deletion may have used up the watch: look again, which arms it.
-        self._core.enqueue(
-            "ReplicaLeaderElection(znode)", ControllerState.MANUAL_LEADER_BALANCE, self._from_znode_if_active
+        enqueue_in_term(
+            self._core, "ReplicaLeaderElection(znode)", ControllerState.MANUAL_LEADER_BALANCE, self.from_znode
         )
-
-    def _from_znode_if_active(self) -> None:
-        if self._core.context.epoch > 0:
-            self.from_znode()
 
     def rebalance(self) -> None:
         """Give partitions back to their preferred leaders, for brokers where too many are led elsewhere."""

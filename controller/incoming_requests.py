@@ -11,6 +11,7 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
+from odradek.controller._term import enqueue_in_term
 from odradek.controller.broker_changes import BrokerChanges
 from odradek.controller.context import ControllerContext
 from odradek.controller.core import ControllerCore
@@ -267,7 +268,8 @@ class ControllerRequests:
 
     def enable_default_unclean_leader_election(self) -> None:
         """The cluster default of `unclean.leader.election.enable` was turned on (the config holds it already)."""
-        self._put_if_active(
+        enqueue_in_term(
+            self._core,
             "UncleanLeaderElectionEnable",
             ControllerState.UNCLEAN_LEADER_ELECTION_ENABLE,
             lambda: self._core.partitions.trigger_online(),
@@ -275,20 +277,14 @@ class ControllerRequests:
 
     def enable_topic_unclean_leader_election(self, topic: str) -> None:
         """A topic's own `unclean.leader.election.enable` was turned on."""
-        self._put_if_active(
+        enqueue_in_term(
+            self._core,
             f"TopicUncleanLeaderElectionEnable({topic})",
             ControllerState.TOPIC_UNCLEAN_LEADER_ELECTION_ENABLE,
             lambda: self._core.partitions.trigger_online(topic),
         )
 
     # -- events --------------------------------------------------------------------------------------------------------
-
-    def _put_if_active(self, name: str, state: ControllerState, process: Callable[[], object]) -> None:
-        def run() -> None:
-            if self.is_active:
-                process()
-
-        self._core.enqueue(name, state, run)
 
     def _request(
         self,

@@ -50,8 +50,6 @@ class IsrChanges:
     def notified(self) -> None:
         """`/isr_change_notification` has new entries: refresh, tell everyone, maybe complete reassignments."""
         core, context = self._core, self._core.context
-        if context.epoch == 0:
-            return
         names = core.zk.isr_change_names()
         try:
             changed = [item for item in core.zk.isr_changes(names) if context.has_partition(item)]

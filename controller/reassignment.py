@@ -16,6 +16,7 @@ import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from odradek.controller._term import ChangeWatches, enqueue_in_term
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.state_writes import write_states
@@ -25,7 +26,6 @@ from odradek.controller.zk import paths
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState, PayloadError, ReplicaAssignment, TopicZnode
-from odradek.controller.zk.session import DataHandler
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
@@ -57,7 +57,7 @@ class Reassignment:
         self._core = core
         self._deletion = deletion
         # State znodes that are watched because leaders of this IBP write ISR changes themselves.
-        self._watched: set[TopicPartition] = set()
+        self._watches = ChangeWatches(core, ControllerState.ALTER_PARTITION_REASSIGNMENT)
 
     # -- requests ------------------------------------------------------------------------------------------------------
 
@@ -137,9 +137,7 @@ class Reassignment:
 
     def stop_watching(self) -> None:
         """Drop the watches of a controller that resigns."""
-        for partition in self._watched:
-            self._core.zk.session.unregister_data_handler(paths.partition_state(partition))
-        self._watched.clear()
+        self._watches.clear()
 
     # -- deciding ------------------------------------------------------------------------------------------------------
 
@@ -257,7 +255,8 @@ class Reassignment:
             context.set_assignment(partition, assignment)
             self._stop_replicas(partition, unneeded)
         if not self._core.config.uses_alter_partition:
-            self._watch_isr(partition)
+            name = f"PartitionReassignmentIsrChange({partition})"
+            self._watches.add(paths.partition_state(partition), name, lambda: self.isr_changed(partition))
         context.reassigning.add(partition)
 
     def _begin_copying(self, partition: TopicPartition, assignment: ReplicaAssignment) -> None:
@@ -344,24 +343,8 @@ class Reassignment:
 
     # -- bookkeeping ---------------------------------------------------------------------------------------------------
 
-    def _watch_isr(self, partition: TopicPartition) -> None:
-        if partition in self._watched:
-            return
-        self._watched.add(partition)
-
-        def changed() -> None:
-            self._core.enqueue(
-                f"PartitionReassignmentIsrChange({partition})",
-                ControllerState.ALTER_PARTITION_REASSIGNMENT,
-                lambda: self.isr_changed(partition),
-            )
-
-        self._core.zk.session.register_data_handler(DataHandler(paths.partition_state(partition), on_changed=changed))
-
     def _forget(self, partition: TopicPartition, completed: ReplicaAssignment) -> None:
-        if partition in self._watched:
-            self._watched.discard(partition)
-            self._core.zk.session.unregister_data_handler(paths.partition_state(partition))
+        self._watches.remove(paths.partition_state(partition))
         self._core.context.reassigning.discard(partition)
         self._remove_from_znode(lambda item, replicas: item == partition and replicas == completed.replicas)
 
@@ -376,12 +359,6 @@ class Reassignment:
         except PayloadError:
             return  # invalid content asks for nothing and stays until somebody removes it
         # Our own deletion may have used up the watch: look again, which arms it.
-        self._core.enqueue(
-            "ZkPartitionReassignment",
-            ControllerState.ALTER_PARTITION_REASSIGNMENT,
-            lambda: self._from_znode_if_active(),
+        enqueue_in_term(
+            self._core, "ZkPartitionReassignment", ControllerState.ALTER_PARTITION_REASSIGNMENT, self.from_znode
         )
-
-    def _from_znode_if_active(self) -> None:
-        if self._core.context.epoch > 0:
-            self.from_znode()

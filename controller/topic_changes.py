@@ -7,13 +7,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
+from odradek.controller._term import ChangeWatches
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topic_deletion import TopicDeletion
 from odradek.controller.zk import paths
 from odradek.controller.zk.payloads import TopicZnode
-from odradek.controller.zk.session import DataHandler, SessionExpiredError, ZkError
+from odradek.controller.zk.session import SessionExpiredError, ZkError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import new_uuid
 
@@ -25,29 +26,21 @@ class TopicChanges:
 
     def __init__(self, core: ControllerCore) -> None:
         self._core = core
-        self._watched: set[str] = set()
+        self._watches = ChangeWatches(core, ControllerState.TOPIC_CHANGE)
 
     # -- watches of the topics' znodes ---------------------------------------------------------------------------------
 
     def watch(self, topics: Iterable[str]) -> None:
         for topic in topics:
-            self._watched.add(topic)
-            self._core.zk.session.register_data_handler(
-                DataHandler(paths.topic(topic), on_changed=lambda topic=topic: self._changed(topic))  # type: ignore[misc]
+            self._watches.add(
+                paths.topic(topic), f"PartitionModifications({topic})", partial(self.partitions_changed, topic)
             )
 
     def unwatch(self, topic: str) -> None:
-        self._watched.discard(topic)
-        self._core.zk.session.unregister_data_handler(paths.topic(topic))
+        self._watches.remove(paths.topic(topic))
 
     def stop_watching(self) -> None:
-        for topic in list(self._watched):
-            self.unwatch(topic)
-
-    def _changed(self, topic: str) -> None:
-        self._core.enqueue(
-            f"PartitionModifications({topic})", ControllerState.TOPIC_CHANGE, lambda: self.partitions_changed(topic)
-        )
+        self._watches.clear()
 
     # -- at failover ---------------------------------------------------------------------------------------------------
 
@@ -69,8 +62,6 @@ class TopicChanges:
     def topics_changed(self) -> None:
         """Topics came or went below `/brokers/topics`."""
         context = self._core.context
-        if context.epoch == 0:
-            return
         current = self._core.zk.topic_names()
         new = sorted(current - context.topics)
         gone = context.topics - current
@@ -87,7 +78,7 @@ class TopicChanges:
     def partitions_changed(self, topic: str) -> None:
         """The znode of a topic changed: partitions that are not known yet are new, other differences are ignored."""
         core, context = self._core, self._core.context
-        if context.epoch == 0 or topic not in context.topics:
+        if topic not in context.topics:
             return
         znode = core.zk.topic(topic)
         if znode is None:
@@ -111,8 +102,6 @@ class TopicChanges:
     def deletion_requested(self, deletion: TopicDeletion) -> None:
         """`/admin/delete_topics` has (new) entries."""
         core, context = self._core, self._core.context
-        if context.epoch == 0:
-            return
         asked = core.zk.topics_to_delete()
         unknown = sorted(asked - context.topics)
         if unknown:
