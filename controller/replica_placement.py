@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping
 from typing import Final
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -44,39 +44,31 @@ def assign_replicas(
             f"Replication factor: {replication_factor} larger than available brokers: {len(brokers)}.",
         )
     racks = {broker: rack for broker, rack in brokers.items() if rack is not None} if use_racks else {}
-    if not racks:
-        ids = sorted(brokers)
-        return _without_racks(ids, partitions, replication_factor, fixed_start_index, first_partition, chance)
+    racks = racks or dict.fromkeys(brokers, "")  # without racks, all are in one
     if len(racks) != len(brokers):
         raise ApiError(
             ErrorCode.UNKNOWN_SERVER_ERROR, "Not all brokers have rack information for replica rack aware assignment."
         )
-    return _with_racks(racks, partitions, replication_factor, fixed_start_index, first_partition, chance)
-
-
-def _turns(
-    count: int, partitions: int, fixed: int | None, first_partition: int, chance: Chance
-) -> Iterator[tuple[int, int, int]]:
-    """(partition, index of its leader, shift of its followers): leaders go round, and each round shifts by one more."""
+    ids, rack_count = alternate_racks(racks), len(set(racks.values()))
+    count, fixed = len(ids), fixed_start_index
     start, shift = (chance.randrange(count), chance.randrange(count)) if fixed is None else (fixed, fixed)
+    assignment: dict[int, list[int]] = {}
     for partition in range(first_partition, first_partition + partitions):
         if partition > 0 and partition % count == 0:
             shift += 1
-        yield partition, (partition + start) % count, shift
-
-
-def _follower_index(first: int, shift: int, replica: int, count: int) -> int:
-    return (first + 1 + (shift + replica) % (count - 1)) % count
-
-
-def _without_racks(
-    ids: Sequence[int], partitions: int, factor: int, fixed: int | None, first_partition: int, chance: Chance
-) -> dict[int, list[int]]:
-    count = len(ids)
-    assignment: dict[int, list[int]] = {}
-    for partition, first, shift in _turns(count, partitions, fixed, first_partition, chance):
-        followers = [ids[_follower_index(first, shift, replica, count)] for replica in range(factor - 1)]
-        assignment[partition] = [ids[first], *followers]
+        first = (partition + start) % count
+        replicas = [ids[first]]
+        used_racks = {racks[ids[first]]}
+        # The shift is in whole racks: a follower starts from another rack than the leader's.
+        step = shift * rack_count
+        while len(replicas) < replication_factor:
+            candidate = ids[(first + 1 + step % (count - 1)) % count]
+            step += 1
+            rack_taken = racks[candidate] in used_racks and len(used_racks) < rack_count
+            if not rack_taken and candidate not in replicas:
+                replicas.append(candidate)
+                used_racks.add(racks[candidate])
+        assignment[partition] = replicas
     return assignment
 
 
@@ -89,27 +81,3 @@ def alternate_racks(racks: Mapping[int, str]) -> list[int]:
     for turn in range(max(len(ids) for ids in by_rack.values())):
         ordered.extend(by_rack[rack][turn] for rack in sorted(by_rack) if turn < len(by_rack[rack]))
     return ordered
-
-
-def _with_racks(
-    racks: Mapping[int, str], partitions: int, factor: int, fixed: int | None, first_partition: int, chance: Chance
-) -> dict[int, list[int]]:
-    ids = alternate_racks(racks)
-    count = len(ids)
-    rack_count = len(set(racks.values()))
-    assignment: dict[int, list[int]] = {}
-    for partition, first, shift in _turns(count, partitions, fixed, first_partition, chance):
-        replicas = [ids[first]]
-        used_racks = {racks[ids[first]]}
-        step = 0
-        while len(replicas) < factor:
-            # The shift is in whole racks: a follower starts from another rack than the leader's.
-            candidate = ids[_follower_index(first, shift * rack_count, step, count)]
-            step += 1
-            rack_taken = racks[candidate] in used_racks and len(used_racks) < rack_count
-            broker_taken = candidate in replicas and len(set(replicas)) < count
-            if not rack_taken and not broker_taken:
-                replicas.append(candidate)
-                used_racks.add(racks[candidate])
-        assignment[partition] = replicas
-    return assignment
