@@ -51,7 +51,7 @@ class ZnodeAccess:
 
     def sync(self) -> None:
         """Later reads see every write that any client had completed before this call."""
-        expect(self._one(Sync()), "/")
+        self._checked(Sync())
 
     def read(self, path: str) -> tuple[bytes | None, Stat] | None:
         """Data and stat, or None if the znode does not exist. Arms the watch if a data handler is registered."""
@@ -71,30 +71,20 @@ class ZnodeAccess:
 
     def exists(self, path: str) -> bool:
         """Whether the znode exists; arms the watch, also on a missing one, if a data handler is registered."""
-        response = self._one(Exists(path))
-        return response.code is not Code.NO_NODE and expect(response, path).ok
+        return self._checked(Exists(path), Code.NO_NODE).ok
 
     def children(self, path: str, watch: bool = True) -> list[str]:
         """Names of the children, empty if the znode does not exist. Arms the watch if a child handler is registered."""
-        response = self._one(GetChildren(path, watch))
-        if response.code is Code.NO_NODE:
-            return []
-        return list(expect(response, path).children)
+        return list(self._checked(GetChildren(path, watch), Code.NO_NODE).children)
 
     def create_recursive(self, path: str, data: bytes | None = None, *, fail_if_exists: bool = True) -> None:
         """Create a persistent znode and its missing parents (null data).
 
         Raises `ZkError` with `NODE_EXISTS` only if `fail_if_exists`.
         """
-        response = self._one(Create(path, data))
-        if response.code is Code.NO_NODE:
-            parent = path.rpartition("/")[0]
-            if parent:
-                self.create_recursive(parent, None, fail_if_exists=False)
-            response = self._one(Create(path, data))
-        if response.code is Code.NODE_EXISTS and not fail_if_exists:
-            return
-        expect(response, path)
+        response = self._create_with_parents(Create(path, data))
+        if response.code is not Code.NODE_EXISTS or fail_if_exists:
+            expect(response, path)
 
     def update(self, path: str, change: Callable[[bytes | None], bytes | None], fence: int = UNFENCED) -> int:
         """Replace a znode's data by what `change` makes of it, and start over if it has changed meanwhile.
@@ -112,9 +102,7 @@ class ZnodeAccess:
             if data in sent or (wanted := change(data)) == data:
                 return stat.version
             sent = [wanted]
-            response = self.fenced([SetData(path, wanted, stat.version)], fence)[0]
-            if response.code is not Code.BAD_VERSION:
-                expect(response, path)
+            if self._checked_write(SetData(path, wanted, stat.version), fence, Code.BAD_VERSION).ok:
                 return stat.version + 1
         raise ZkError(Code.BAD_VERSION, path)
 
@@ -123,25 +111,14 @@ class ZnodeAccess:
 
         Returns whether it existed. A tree that someone else deletes at the same time is no error.
         """
-        response = self._one(GetChildren(path, watch=False))
-        if response.code is Code.NO_NODE:
-            return False
-        for child in expect(response, path).children:
+        response = self._checked(GetChildren(path, watch=False), Code.NO_NODE)
+        for child in response.children:
             self.delete_recursive(f"{path}/{child}", fence)
-        deleted = self.fenced([Delete(path)], fence)[0]
-        if deleted.code is Code.NO_NODE:
-            return False
-        expect(deleted, path)
-        return True
+        return response.ok and self._checked_write(Delete(path), fence, Code.NO_NODE).ok
 
     def create_sequential(self, path_prefix: str, data: bytes) -> str:
         """Create a persistent sequential znode and its missing parents; returns its full path."""
-        request = Create(path_prefix, data, sequential=True)
-        response = self._one(request)
-        if response.code is Code.NO_NODE:
-            self.create_recursive(path_prefix.rpartition("/")[0], None, fail_if_exists=False)
-            response = self._one(request)
-        return expect(response, path_prefix).path
+        return expect(self._create_with_parents(Create(path_prefix, data, sequential=True)), path_prefix).path
 
     def fenced(self, requests: Sequence[_Write], fence: int) -> list[Response]:
         """Make each write only if `/controller_epoch` still has version `fence`; answers in order.
@@ -154,7 +131,15 @@ class ZnodeAccess:
             return self.session.submit(requests)
         if fence < 0:
             raise ValueError(f"invalid controller epoch znode version: {fence}")
-        groups = list(_grouped(requests))
+        return self._fenced_groups(list(_grouped(requests)), fence)
+
+    def register_session_handler(self, handler: SessionHandler) -> None:
+        self.session.register_session_handler(handler)
+
+    def close(self) -> None:
+        self.session.close()
+
+    def _fenced_groups(self, groups: Sequence[Sequence[_Write]], fence: int) -> list[Response]:
         multis = self.session.submit([_with_fence(group, fence) for group in groups])
         answers: list[Response] = []
         for group, multi in zip(groups, multis, strict=True):
@@ -164,22 +149,26 @@ class ZnodeAccess:
             elif len(group) == 1:
                 answers.append(Response(multi.code))
             else:
-                answers.extend(self._fenced_singly(group, fence))
+                answers.extend(self._fenced_groups([[request] for request in group], fence))
         return answers
 
-    def register_session_handler(self, handler: SessionHandler) -> None:
-        self.session.register_session_handler(handler)
+    def _create_with_parents(self, request: Create) -> Response:
+        response = self._one(request)
+        if response.code is not Code.NO_NODE:
+            return response
+        if parent := request.path.rpartition("/")[0]:
+            self.create_recursive(parent, None, fail_if_exists=False)
+        return self._one(request)
 
-    def close(self) -> None:
-        self.session.close()
+    def _checked(self, request: Create | Delete | SetData | Exists | GetChildren | Sync, *handled: Code) -> Response:
+        """The answer, if it is a success or one of the errors that the caller handles; else `ZkError`."""
+        response = self._one(request)
+        return response if response.code in handled else expect(response, request.path)
 
-    def _fenced_singly(self, requests: Sequence[_Write], fence: int) -> list[Response]:
-        multis = self.session.submit([_with_fence([request], fence) for request in requests])
-        answers: list[Response] = []
-        for multi in multis:
-            _check_fence(multi)
-            answers.append(multi.results[1] if multi.ok else Response(multi.code))
-        return answers
+    def _checked_write(self, request: Create | Delete | SetData, fence: int, *handled: Code) -> Response:
+        """`_checked`, behind the fence."""
+        (response,) = self.fenced([request], fence)
+        return response if response.code in handled else expect(response, request.path)
 
     def _one(self, request: Request) -> Response:
         return self.session.submit([request])[0]

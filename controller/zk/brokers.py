@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import base64
 import logging
 
 from odradek.controller.zk import paths
 from odradek.controller.zk._registrations import read_registrations, registration_write
-from odradek.controller.zk.access import ZnodeAccess, expect
+from odradek.controller.zk.access import ZnodeAccess
 from odradek.controller.zk.ops import Code, Create, Delete, Exists, Multi, SetData
 from odradek.controller.zk.payloads import (
     BrokerInfo,
@@ -18,6 +17,7 @@ from odradek.controller.zk.payloads import (
     encode_cluster_id,
 )
 from odradek.controller.zk.session import ZkError
+from odradek.network.protocol import uuids
 from odradek.timer.chance import Chance, random_uuid
 
 logger = logging.getLogger("controller.zk.brokers")
@@ -87,9 +87,7 @@ class BrokerZnodes(ZnodeAccess):
             if owner != self._registered_session:
                 raise BrokerIdInUseError(broker.id, owner)
             logger.info("Deleting the registration of broker %d left by our expired session %#x", broker.id, owner)
-            deleted = self._one(Delete(path))
-            if deleted.code not in (Code.OK, Code.NO_NODE):
-                raise ZkError(deleted.code, path)
+            self._checked(Delete(path), Code.NO_NODE)
         self._registered_session = self.session.session_id
         logger.info("Registered broker %d with epoch %d", broker.id, epoch)
         return epoch
@@ -101,8 +99,7 @@ class BrokerZnodes(ZnodeAccess):
 
     def update_broker(self, broker: BrokerInfo, json_version: int, timestamp_ms: int) -> None:
         """Rewrite an existing registration (changed listeners); the broker epoch stays."""
-        path = paths.broker_id(broker.id)
-        expect(self._one(SetData(path, encode_broker(broker, json_version, timestamp_ms))), path)
+        self._checked(SetData(paths.broker_id(broker.id), encode_broker(broker, json_version, timestamp_ms)))
 
     def endpoint_conflict(self, broker: BrokerInfo) -> str | None:
         """The first `host:port` of `broker` that another id has registered, with that id; None if there is none."""
@@ -142,14 +139,9 @@ class BrokerZnodes(ZnodeAccess):
 
     def generate_broker_id(self, reserved_max_id: int) -> int:
         """A new id above `reserved.broker.max.id`, unique in the cluster."""
-        while True:
-            response = self._one(SetData(paths.BROKER_SEQUENCE_ID, b""))
-            if response.ok:
-                assert response.stat is not None
-                return response.stat.version + reserved_max_id
-            if response.code is not Code.NO_NODE:
-                raise ZkError(response.code, paths.BROKER_SEQUENCE_ID)
+        while (stat := self._checked(SetData(paths.BROKER_SEQUENCE_ID, b""), Code.NO_NODE).stat) is None:
             self.create_recursive(paths.BROKER_SEQUENCE_ID, None, fail_if_exists=False)
+        return stat.version + reserved_max_id
 
     def cluster_id(self) -> str | None:
         """The cluster's id, or None if there is none yet."""
@@ -161,7 +153,7 @@ class BrokerZnodes(ZnodeAccess):
         existing = self.cluster_id()
         if existing is not None:
             return existing
-        new = base64.urlsafe_b64encode(random_uuid(chance).bytes).rstrip(b"=").decode()
+        new = uuids.to_text(random_uuid(chance).bytes)
         try:
             self.create_recursive(paths.CLUSTER_ID, encode_cluster_id(new))
         except ZkError as error:

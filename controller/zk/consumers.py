@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from odradek.controller.zk import paths
-from odradek.controller.zk.access import ZnodeAccess, expect
+from odradek.controller.zk.access import ZnodeAccess
 from odradek.controller.zk.ops import Code, SetData
 from odradek.log.topic_partition import TopicPartition
 
@@ -18,8 +18,6 @@ class ConsumerZnodes(ZnodeAccess):
 
     def set_consumer_offset(self, group: str, partition: TopicPartition, offset: int) -> None:
         path, data = paths.consumer_offset(group, partition), str(offset).encode()
-        (response,) = self.session.submit([SetData(path, data)])
-        if response.code is Code.NO_NODE:
+        if not self._checked(SetData(path, data), Code.NO_NODE).ok:
             self.create_recursive(path, data, fail_if_exists=False)  # it may exist by now, also by a lost answer
-            (response,) = self.session.submit([SetData(path, data)])
-        expect(response, path)
+            self._checked(SetData(path, data))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 
 from odradek.controller.zk import paths
-from odradek.controller.zk.access import ControllerMovedError, ZnodeAccess, expect
+from odradek.controller.zk.access import ControllerMovedError, ZnodeAccess
 from odradek.controller.zk.ops import Code, Create, Delete, Multi, SetData
 from odradek.controller.zk.payloads import ControllerZnode, PayloadError, decode_controller, encode_controller
 from odradek.controller.zk.session import ZkError
@@ -65,19 +65,15 @@ class ControllerZnodes(ZnodeAccess):
 
     def delete_controller(self, fence: int) -> None:
         """Give up the controllership so that another broker can be elected. A missing znode is no error."""
-        response = self.fenced([Delete(paths.CONTROLLER)], fence)[0]
-        if response.code is not Code.NO_NODE:
-            expect(response, paths.CONTROLLER)
+        self._checked_write(Delete(paths.CONTROLLER), fence, Code.NO_NODE)
 
     def _create_epoch(self) -> tuple[int, int]:
-        response = self._one(Create(paths.CONTROLLER_EPOCH, b"0"))
-        if response.code is Code.NODE_EXISTS:
-            found = self.controller_epoch()
-            if found is None:
-                raise PayloadError(f"{paths.CONTROLLER_EPOCH} was unexpectedly deleted from ZooKeeper")
-            return found
-        expect(response, paths.CONTROLLER_EPOCH)
-        return 0, 0
+        if self._checked(Create(paths.CONTROLLER_EPOCH, b"0"), Code.NODE_EXISTS).ok:
+            return 0, 0
+        found = self.controller_epoch()
+        if found is None:
+            raise PayloadError(f"{paths.CONTROLLER_EPOCH} was unexpectedly deleted from ZooKeeper")
+        return found
 
     def _verify_own_election(self, broker_id: int, new_epoch: int) -> tuple[int, int]:
         """The transaction may have been applied before its answer was lost: then `/controller` is ours."""

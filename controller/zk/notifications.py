@@ -19,7 +19,6 @@ from odradek.controller.zk.payloads import (
     encode_partitions,
     encode_producer_id_block,
 )
-from odradek.controller.zk.session import ZkError
 from odradek.log.topic_partition import TopicPartition
 
 PRODUCER_ID_BLOCK_SIZE = 1000
@@ -86,11 +85,9 @@ class NotificationZnodes(ZnodeAccess):
             if current is not None and current.last > _MAX_PRODUCER_ID - PRODUCER_ID_BLOCK_SIZE:
                 raise ProducerIdsExhaustedError(f"no producer ids left after {current.last}, the last allocated id")
             block = ProducerIdBlock(broker_id, first, first + PRODUCER_ID_BLOCK_SIZE - 1)
-            response = self._one(SetData(paths.PRODUCER_ID_BLOCK, encode_producer_id_block(block), found[1].version))
-            if response.ok:
+            write = SetData(paths.PRODUCER_ID_BLOCK, encode_producer_id_block(block), found[1].version)
+            if self._checked(write, Code.BAD_VERSION, Code.NO_NODE).ok:
                 return block
-            if response.code not in (Code.BAD_VERSION, Code.NO_NODE):
-                raise ZkError(response.code, paths.PRODUCER_ID_BLOCK)
 
     def feature(self) -> tuple[FeatureZnode, int] | None:
         """`/feature` and its version (the finalized features epoch). Arms the watch; raises `PayloadError`."""
@@ -114,16 +111,7 @@ class NotificationZnodes(ZnodeAccess):
     def write_feature(self, feature: FeatureZnode) -> int:
         """Create or replace `/feature`; returns its new version."""
         data = encode_feature(feature)
-        while True:
-            response = self._one(SetData(paths.FEATURE, data))
-            if response.code is Code.NO_NODE:
-                created = self._one(Create(paths.FEATURE, data))
-                if created.ok:
-                    return 0
-                if created.code is Code.NODE_EXISTS:
-                    continue
-                raise ZkError(created.code, paths.FEATURE)
-            if response.ok:
-                assert response.stat is not None
-                return response.stat.version
-            raise ZkError(response.code, paths.FEATURE)
+        while (stat := self._checked(SetData(paths.FEATURE, data), Code.NO_NODE).stat) is None:
+            if self._checked(Create(paths.FEATURE, data), Code.NODE_EXISTS).ok:
+                return 0
+        return stat.version

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from odradek.controller.zk import paths
-from odradek.controller.zk.access import ZnodeAccess, expect
+from odradek.controller.zk.access import ZnodeAccess
 from odradek.controller.zk.ops import Code, Delete, SetData
 
 _ANY_VERSION = -1
@@ -32,21 +32,16 @@ class TokenZnodes(ZnodeAccess):
     def replace_token(self, token_id: str, data: bytes, version: int) -> bool:
         """Write and tell the brokers, if the znode still has this version; False if it has another, or is gone."""
         path = f"{paths.DELEGATION_TOKENS}/{token_id}"
-        response = self._one(SetData(path, data, version))
-        if response.code in (Code.NO_NODE, Code.BAD_VERSION):
+        if not self._checked(SetData(path, data, version), Code.NO_NODE, Code.BAD_VERSION).ok:
             return False
-        expect(response, path)
         self._tell(token_id)
         return True
 
     def delete_token(self, token_id: str, version: int = _ANY_VERSION) -> bool:
         """Delete and tell the brokers, also of one that is gone already; False if the znode has another version."""
         path = f"{paths.DELEGATION_TOKENS}/{token_id}"
-        response = self._one(Delete(path, version))
-        if response.code is Code.BAD_VERSION:
+        if self._checked(Delete(path, version), Code.NO_NODE, Code.BAD_VERSION).code is Code.BAD_VERSION:
             return False
-        if response.code is not Code.NO_NODE:
-            expect(response, path)
         self._tell(token_id)
         return True
 

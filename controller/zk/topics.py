@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from odradek.controller.zk import paths
 from odradek.controller.zk._eligible import decode_eligibility, eligibility_path, once_written, state_write
-from odradek.controller.zk.access import MAX_ATTEMPTS, UNFENCED, ZnodeAccess, expect
+from odradek.controller.zk.access import MAX_ATTEMPTS, UNFENCED, ZnodeAccess
 from odradek.controller.zk.ops import Code, Create, Delete, Response, SetData
 from odradek.controller.zk.payloads import (
     PartitionState,
@@ -68,7 +68,7 @@ class TopicZnodes(ZnodeAccess):
 
     def set_topic(self, topic: str, znode: TopicZnode, fence: int = UNFENCED) -> None:
         """Replace a topic's id and assignment; anything that must survive is in `znode`."""
-        expect(self.fenced([SetData(paths.topic(topic), encode_topic(znode))], fence)[0], paths.topic(topic))
+        self._checked_write(SetData(paths.topic(topic), encode_topic(znode)), fence)
 
     def set_topics(self, topics: Mapping[str, TopicZnode], fence: int) -> dict[str, Code]:
         """`set_topic` for many, pipelined; the code of each."""
@@ -152,9 +152,8 @@ class TopicZnodes(ZnodeAccess):
 
         A write whose answer was lost is recognised by its content.
         """
-        path = paths.partition_state(partition)
-        response = self._one(SetData(path, encode_partition_state(state), state.partition_epoch))
-        written = _written(state, response)
+        path, data = paths.partition_state(partition), encode_partition_state(state)
+        written = _written(state, self._one(SetData(path, data, state.partition_epoch)))
         if isinstance(written, PartitionState):
             return written
         if written is Code.NO_NODE:
@@ -162,9 +161,7 @@ class TopicZnodes(ZnodeAccess):
         if written is not Code.BAD_VERSION:
             raise ZkError(written, path)
         found = self.partition_states([partition]).get(partition)
-        if found is not None and _same_content(found, state):
-            return found
-        return None
+        return found if found is not None and encode_partition_state(found) == data else None
 
     # -- deletion ----------------------------------------------------------------------------------------------------
 
@@ -192,10 +189,8 @@ class TopicZnodes(ZnodeAccess):
     def set_reassign_partitions(self, partitions: Mapping[TopicPartition, Sequence[int]], fence: int) -> None:
         """Replace `/admin/reassign_partitions`, creating it if it is missing."""
         data = encode_reassignment(partitions)
-        response = self.fenced([SetData(paths.REASSIGN_PARTITIONS, data)], fence)[0]
-        if response.code is Code.NO_NODE:
-            response = self.fenced([Create(paths.REASSIGN_PARTITIONS, data)], fence)[0]
-        expect(response, paths.REASSIGN_PARTITIONS)
+        if not self._checked_write(SetData(paths.REASSIGN_PARTITIONS, data), fence, Code.NO_NODE).ok:
+            self._checked_write(Create(paths.REASSIGN_PARTITIONS, data), fence)
 
     def remove_reassignments(self, unwanted: Callable[[TopicPartition, tuple[int, ...]], bool], fence: int) -> bool:
         """Take entries out of `/admin/reassign_partitions`, keeping those written meanwhile.
@@ -211,12 +206,9 @@ class TopicZnodes(ZnodeAccess):
             if left and left == entries:
                 return False
             write = SetData(path, encode_reassignment(left), version) if left else Delete(path, version)
-            response = self.fenced([write], fence)[0]
-            if response.code is Code.NO_NODE:
-                return True
-            if response.code is not Code.BAD_VERSION:
-                expect(response, path)
-                return not left
+            code = self._checked_write(write, fence, Code.NO_NODE, Code.BAD_VERSION).code
+            if code is not Code.BAD_VERSION:
+                return code is Code.NO_NODE or not left
         raise ZkError(Code.BAD_VERSION, path)
 
     def delete_reassign_partitions(self, fence: int) -> None:
@@ -238,10 +230,3 @@ def _written(state: PartitionState, answer: Response) -> PartitionState | Code:
     if answer.code is Code.NODE_EXISTS or (answer.code is Code.NO_NODE and state.eligibility.is_stored):
         return Code.BAD_VERSION  # the znode of the eligible replicas is not as it was read
     return once_written(state) if answer.ok else answer.code
-
-
-def _same_content(one: PartitionState, other: PartitionState) -> bool:
-    def content(state: PartitionState) -> tuple[object, ...]:
-        return state.leader, state.leader_epoch, state.isr, state.controller_epoch, state.recovery_state
-
-    return content(one) == content(other)
