@@ -65,7 +65,7 @@ _TOLD = frozenset({ControllerState.CONTROLLER_CHANGE, ControllerState.BROKER_CHA
 class Event:
     """Something to be processed by the event thread, or preempted (dropped from the queue): exactly one of both."""
 
-    __slots__ = ("_preempt", "_process", "_taken", "enqueued_ns", "name", "started", "state")
+    __slots__ = ("_preempt", "_process", "enqueued_ns", "name", "started", "state")
 
     def __init__(
         self,
@@ -78,21 +78,18 @@ class Event:
         self.state = state
         self._process = process
         self._preempt = preempt
-        self._taken = False
         self.enqueued_ns = 0
         self.started = threading.Event()
 
     def process(self) -> None:
-        if self._taken:
+        if self.started.is_set():
             return
-        self._taken = True
         self.started.set()
         self._process()
 
     def preempt(self) -> None:
-        if self._taken:
+        if self.started.is_set():
             return
-        self._taken = True
         self.started.set()
         if self._preempt is not None:
             self._preempt()

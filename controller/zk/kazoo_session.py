@@ -135,8 +135,6 @@ class KazooSession:
         self._lock = threading.Condition()
         self._handle: KazooHandle | None = None
         self._closed = threading.Event()
-        self._lost: list[KazooHandle] = []
-        self._between_sessions = False
         self._renewer = Worker(
             "zk-session-expiry-handler", self._renew, clock or SystemClock(), workers=workers, monitored=True
         )
@@ -372,8 +370,6 @@ class KazooSession:
 
     def _session_lost(self, handle: KazooHandle) -> None:
         # On kazoo's connection thread, which the discarding of the client has to join: leave the work to the renewer.
-        with self._lock:
-            self._lost.append(handle)
         self._renewer.wake()
 
     def _renew(self) -> float | None:
@@ -381,17 +377,16 @@ class KazooSession:
 
         Returns when to try again, None if there is nothing to renew.
         """
-        with self._lock:
-            lost = self._handle if self._handle in self._lost else None
-            self._lost.clear()
-        if lost is not None:
-            logger.warning("ZooKeeper session %#x has ended, starting a new one", lost.session_id)
+        old = self._handle
+        if old is not None:
+            if not old.lost or self._closed.is_set():
+                return None
+            logger.warning("ZooKeeper session %#x has ended, starting a new one", old.session_id)
             self._handlers.before_new_session()
             with self._lock:
                 self._handle = None
-                self._between_sessions = True
-            lost.close()
-        if not self._between_sessions or self._closed.is_set():
+            old.close()
+        if self._closed.is_set():
             return None
         try:
             with self._waiting():
@@ -402,7 +397,6 @@ class KazooSession:
             return _NEW_SESSION_RETRY_MS
         with self._lock:
             self._handle = new
-            self._between_sessions = False
             self._lock.notify_all()
         if self._closed.is_set():
             new.close()
