@@ -8,6 +8,7 @@ from dataclasses import replace
 from odradek.controller._stalls import take_stalls
 from odradek.controller.core import ControllerCore
 from odradek.controller.leader_election_rules import Election
+from odradek.controller.partition_state_machine import _one_by_one
 from odradek.controller.reassignment import Reassignment
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState
@@ -71,7 +72,7 @@ def _raise_epochs(core: ControllerCore, broker: int, wishes: list[EpochWish]) ->
         return Election(replace(state, leader_epoch=wanted), tuple(sorted(context.online_replicas(partition))))
 
     granted = [each for each in by_partition if is_granted(each, context.leadership.get(each))]
-    core.partitions.change(granted, PartitionStatus.ONLINE, lambda states: {it: elect(it, states[it]) for it in states})
+    core.partitions.change(granted, PartitionStatus.ONLINE, _one_by_one(elect))
 
 
 def _to_remove(

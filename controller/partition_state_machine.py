@@ -35,6 +35,11 @@ Rule = Callable[[dict[TopicPartition, PartitionState]], dict[TopicPartition, "El
 Results = dict[TopicPartition, "PartitionState | Exception"]
 
 
+def _one_by_one(elect: Callable[[TopicPartition, PartitionState], Election]) -> Rule:
+    """The rule of an election that looks at one partition at a time."""
+    return lambda states: {partition: elect(partition, state) for partition, state in states.items()}
+
+
 class StateChangeFailed(Exception):
     """A transition of one partition or replica was not possible; nothing was written for it."""
 
@@ -146,14 +151,8 @@ class PartitionStateMachine:
         return self._among_online_replicas(elect_preferred)
 
     def _among_online_replicas(self, elect: Callable[..., Election]) -> Rule:
-        def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
-            context = self._context
-            return {
-                item: elect(context.assignment(item), state, context.online_replicas(item))
-                for item, state in states.items()
-            }
-
-        return rule
+        context = self._context
+        return _one_by_one(lambda item, state: elect(context.assignment(item), state, context.online_replicas(item)))
 
     def controlled_shutdown_rule(self) -> Rule:
         return self.handover_rule(self._context.shutting_down)
@@ -161,16 +160,11 @@ class PartitionStateMachine:
     def handover_rule(self, leaving: Collection[int]) -> Rule:
         """Leadership and ISR go to the replicas that are not in `leaving`."""
 
-        def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
-            context = self._context
-            return {
-                item: elect_for_controlled_shutdown(
-                    context.assignment(item), state, context.online_replicas(item, or_shutting_down=True), leaving
-                )
-                for item, state in states.items()
-            }
+        def elect(partition: TopicPartition, state: PartitionState) -> Election:
+            online = self._context.online_replicas(partition, or_shutting_down=True)
+            return elect_for_controlled_shutdown(self._context.assignment(partition), state, online, leaving)
 
-        return rule
+        return _one_by_one(elect)
 
     def _unclean_allowed(
         self, partitions: Sequence[TopicPartition], force: bool
