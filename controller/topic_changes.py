@@ -115,8 +115,7 @@ class TopicChanges:
             core.zk.delete_topic_markers(known, core.fence)
             return
         logger.info("Starting topic deletion for topics %s", known)
-        new = [topic for topic in known if topic not in context.topics_to_delete]
-        context.queue_for_deletion(new)
+        context.queue_for_deletion(known)
         moving = {partition.topic for partition in context.reassigning}
         deletion.mark_ineligible([topic for topic in known if topic in moving], "topic reassignment in progress")
         deletion.enqueue(known)

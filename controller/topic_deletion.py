@@ -18,7 +18,10 @@ logger = logging.getLogger("controller.topic_deletion")
 
 
 class TopicDeletion:
-    """Drives deletions on the event thread; the state itself is in the context."""
+    """Drives deletions on the event thread; the state itself is in the context.
+
+    While deletion is disabled, `init` and `enqueue` queue no topic, so the other methods find nothing to do.
+    """
 
     def __init__(self, core: ControllerCore, stop_watching_topic: Callable[[str], None]) -> None:
         self._core = core
@@ -39,54 +42,6 @@ class TopicDeletion:
 
     def resume(self) -> None:
         """Advance whatever can be advanced."""
-        if self.enabled:
-            self._resume()
-
-    def enqueue(self, topics: Iterable[str]) -> None:
-        if self.enabled:
-            self._core.context.queue_for_deletion(topics)
-            self._resume()
-
-    def resume_for(self, topics: Iterable[str]) -> None:
-        """What made these topics wait is over."""
-        if not self.enabled:
-            return
-        context = self._core.context
-        waiting = set(topics) & context.topics_to_delete
-        if waiting:
-            context.topics_ineligible -= waiting
-            self._resume()
-
-    def mark_ineligible(self, topics: Iterable[str], reason: str) -> None:
-        if not self.enabled:
-            return
-        context = self._core.context
-        waiting = set(topics) & context.topics_to_delete
-        if waiting:
-            context.topics_ineligible |= waiting
-            logger.info("Deletion of %s is postponed: %s", sorted(waiting), reason)
-
-    def fail_replicas(self, replicas: Iterable[PartitionReplica]) -> None:
-        """These replicas could not be deleted, or went offline meanwhile."""
-        if not self.enabled:
-            return
-        context = self._core.context
-        failed = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
-        if failed:
-            topics = {item.partition.topic for item in failed}
-            logger.debug("Deletion failed for replicas %s", failed)
-            self._core.replicas.change(failed, ReplicaStatus.DELETION_INELIGIBLE)
-            self.mark_ineligible(topics, "replica deletion failed")
-            self._resume()
-
-    def complete_replicas(self, replicas: Iterable[PartitionReplica]) -> None:
-        """Brokers confirmed the deletion of these replicas."""
-        context = self._core.context
-        deleted = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
-        self._core.replicas.change(deleted, ReplicaStatus.DELETION_SUCCESSFUL)
-        self.resume()
-
-    def _resume(self) -> None:
         context = self._core.context
         retry: set[str] = set()
         start: set[str] = set()
@@ -106,6 +61,44 @@ class TopicDeletion:
             self._core.replicas.change(failed, ReplicaStatus.OFFLINE)
         if start:
             self._start(start)
+
+    def enqueue(self, topics: Iterable[str]) -> None:
+        if self.enabled:
+            self._core.context.queue_for_deletion(topics)
+            self.resume()
+
+    def resume_for(self, topics: Iterable[str]) -> None:
+        """What made these topics wait is over."""
+        context = self._core.context
+        waiting = set(topics) & context.topics_to_delete
+        if waiting:
+            context.topics_ineligible -= waiting
+            self.resume()
+
+    def mark_ineligible(self, topics: Iterable[str], reason: str) -> None:
+        context = self._core.context
+        waiting = set(topics) & context.topics_to_delete
+        if waiting:
+            context.topics_ineligible |= waiting
+            logger.info("Deletion of %s is postponed: %s", sorted(waiting), reason)
+
+    def fail_replicas(self, replicas: Iterable[PartitionReplica]) -> None:
+        """These replicas could not be deleted, or went offline meanwhile."""
+        context = self._core.context
+        failed = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
+        if failed:
+            topics = {item.partition.topic for item in failed}
+            logger.debug("Deletion failed for replicas %s", failed)
+            self._core.replicas.change(failed, ReplicaStatus.DELETION_INELIGIBLE)
+            self.mark_ineligible(topics, "replica deletion failed")
+            self.resume()
+
+    def complete_replicas(self, replicas: Iterable[PartitionReplica]) -> None:
+        """Brokers confirmed the deletion of these replicas."""
+        context = self._core.context
+        deleted = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
+        self._core.replicas.change(deleted, ReplicaStatus.DELETION_SUCCESSFUL)
+        self.resume()
 
     def _start(self, topics: Collection[str]) -> None:
         core, context = self._core, self._core.context
