@@ -79,16 +79,12 @@ class Machine(State):
 
     def connect(self, connection: Connection, request: records.ConnectRequest, now: Moment) -> Effects:
         """The first request of a connection: a new session, or an old one that goes on here."""
-        if request.last_zxid_seen > self.zxid:
-            # It has seen a state that is not ours.
+        limits, session_id = self.limits, request.session_id
+        is_ahead = request.last_zxid_seen > self.zxid  # it has seen a state that is not ours
+        if is_ahead or (session_id == 0 and len(self.sessions.live) >= limits.max_sessions):
             self._close(connection)
             return self._take()
-        limits = self.limits
         timeout = min(max(request.timeout_ms, limits.min_session_timeout), limits.max_session_timeout)
-        session_id = request.session_id
-        if session_id == 0 and len(self.sessions.live) >= limits.max_sessions:
-            self._close(connection)
-            return self._take()
         if session_id == 0:
             session_id = self.sessions.new_id()
             self._commit(session_id, CreateSessionTxn(timeout), now)
@@ -131,7 +127,7 @@ class Machine(State):
             else:
                 self._send(connection, Answer(xid, self.zxid, codes.OK, body))
         else:
-            _OTHERS[kind](self, connection, xid, request, now)
+            _OTHERS.get(kind, Machine._write)(self, connection, xid, request, now)
         return self._take()
 
     def disconnect(self, connection: Connection) -> None:
@@ -201,12 +197,8 @@ class Machine(State):
 
     def _authenticate(self, connection: Connection, xid: int, request: records.Auth, now: Moment) -> None:
         identity = acls.authenticate(request.scheme, request.data, connection.address)
-        if identity is None:
-            self._send(connection, Answer(xid, 0, codes.AUTH_FAILED))
-            self._close(connection)
-            return
         if identity not in connection.identities:
-            if len(connection.identities) >= self.limits.max_identities:
+            if identity is None or len(connection.identities) >= self.limits.max_identities:
                 self._send(connection, Answer(xid, 0, codes.AUTH_FAILED))
                 self._close(connection)
                 return
@@ -324,17 +316,8 @@ class Machine(State):
         return effects
 
 
+# What is neither a read nor a write of znodes.
 _OTHERS: dict[int, Callable[[Machine, Connection, int, Any, Moment], None]] = {
-    codes.CREATE: Machine._write,
-    codes.CREATE2: Machine._write,
-    codes.CREATE_CONTAINER: Machine._write,
-    codes.CREATE_TTL: Machine._write,
-    codes.DELETE: Machine._write,
-    codes.DELETE_CONTAINER: Machine._write,
-    codes.SET_DATA: Machine._write,
-    codes.SET_ACL: Machine._write,
-    codes.CHECK: Machine._write,
-    codes.MULTI: Machine._write,
     codes.PING: Machine._ping,
     codes.RECONFIG: Machine._refuse_reconfig,
     codes.AUTH: Machine._authenticate,

@@ -75,7 +75,7 @@ class Preparer:
         if flags in codes.SEQUENTIAL_FLAGS:
             path = f"{path}{parent.cversion:010d}"
         paths.validate(path)
-        if self._exists(path):
+        if self._find(path) is not None:
             raise Refused(codes.NODE_EXISTS)
         if parent.owner and owners.is_session(parent.owner):
             raise Refused(codes.NO_CHILDREN_FOR_EPHEMERALS)
@@ -144,17 +144,13 @@ class Preparer:
 
     def _node(self, path: str) -> Node | Draft:
         """As it would be now. Raises Refused(NO_NODE)."""
-        found: Node | Draft | None
-        drafts = self._drafts
-        found = drafts[path] if drafts is not None and path in drafts else self._tree.nodes.get(path)
-        if found is None:
+        if (found := self._find(path)) is None:
             raise Refused(codes.NO_NODE)
         return found
 
-    def _exists(self, path: str) -> bool:
-        if self._drafts is not None and path in self._drafts:
-            return self._drafts[path] is not None
-        return path in self._tree.nodes
+    def _find(self, path: str) -> Node | Draft | None:
+        drafts = self._drafts
+        return drafts[path] if drafts is not None and path in drafts else self._tree.nodes.get(path)
 
     def _deleted(self, path: str, above: str, parent: Node | Draft) -> DeleteTxn:
         if self._drafts is not None:

@@ -14,11 +14,11 @@ from odradek.controller.zk.embedded.tree import Node
 MAX_ANSWER_BYTES = 16 << 20
 
 
-def _readable(state: State, connection: Connection, path: str) -> Node:
+def _readable(state: State, connection: Connection, path: str, perms: int = codes.READ) -> Node:
     node = state.tree.nodes.get(path)
     if node is None:
         raise Refused(codes.NO_NODE)
-    acls.check(node.acl, codes.READ, connection.identities)
+    acls.check(node.acl, perms, connection.identities)
     return node
 
 
@@ -66,22 +66,18 @@ def _multi_read(state: State, connection: Connection, request: records.MultiRead
     for kind, op in request.ops:
         try:
             result = (_get_data if kind == codes.GET_DATA else _children)(state, connection, op)
-            left -= len(result.data or b"") if isinstance(result, records.Data) else sum(map(len, result.names))
-            if left < 0:
-                break
-            results.append(result)
         except Refused as refusal:
             results.append(records.Failed(refusal.code))
-    if left < 0:
-        raise Refused(codes.MARSHALLING_ERROR)
+            continue
+        left -= len(result.data or b"") if isinstance(result, records.Data) else sum(map(len, result.names))
+        if left < 0:
+            raise Refused(codes.MARSHALLING_ERROR)
+        results.append(result)
     return records.MultiResult(results)
 
 
 def _get_acl(state: State, connection: Connection, request: records.OfPath) -> records.AclList:
-    node = state.tree.nodes.get(request.path)
-    if node is None:
-        raise Refused(codes.NO_NODE)
-    acls.check(node.acl, codes.READ | codes.ADMIN, connection.identities)
+    node = _readable(state, connection, request.path, codes.READ | codes.ADMIN)
     is_admin = acls.allows(node.acl, codes.ADMIN, connection.identities)
     return records.AclList(node.acl if is_admin else acls.masked(node.acl), node.stat())
 

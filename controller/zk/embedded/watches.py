@@ -46,35 +46,29 @@ class WatchTable(Generic[Watcher]):
             return False
         if before & modes & RECURSIVE:
             self._recursive -= 1
-        rest = before & ~modes
-        if rest:
+        if rest := before & ~modes:
             table[watcher] = rest
-        else:
-            self._forget(path, table, watcher)
+            return True
+        del table[watcher]
+        self._size -= 1
+        if not table:
+            del self._by_path[path]
+        mine = self._by_watcher[watcher]
+        mine.discard(path)
+        if not mine:
+            del self._by_watcher[watcher]
         return True
 
     def remove_watcher(self, watcher: Watcher) -> None:
         """All of a connection's."""
-        for path in self._by_watcher.pop(watcher, ()):
-            table = self._by_path[path]
-            self._size -= 1
-            if table.pop(watcher) & RECURSIVE:
-                self._recursive -= 1
-            if not table:
-                del self._by_path[path]
+        for path in list(self._by_watcher.get(watcher, ())):
+            self.remove(path, watcher, ANY)
 
     def trigger(self, path: str) -> list[Watcher]:
         """Whoever waits for a change of `path`, each once; one-shot watches are used up."""
-        table = self._by_path.get(path)
-        found = []
-        if table is not None:
-            found = list(table)
-            for watcher, modes in list(table.items()):
-                rest = modes & ~STANDARD
-                if rest:
-                    table[watcher] = rest
-                else:
-                    self._forget(path, table, watcher)
+        found = list(self._by_path.get(path, ()))
+        for watcher in found:
+            self.remove(path, watcher, STANDARD)
         if self._recursive and path != "/":
             self._add_recursive(path, found)
         return found
@@ -87,13 +81,3 @@ class WatchTable(Generic[Watcher]):
                 if modes & RECURSIVE and watcher not in seen:
                     seen.add(watcher)
                     found.append(watcher)
-
-    def _forget(self, path: str, table: dict[Watcher, int], watcher: Watcher) -> None:
-        del table[watcher]
-        self._size -= 1
-        if not table:
-            del self._by_path[path]
-        mine = self._by_watcher[watcher]
-        mine.discard(path)
-        if not mine:
-            del self._by_watcher[watcher]
