@@ -79,7 +79,7 @@ class ClientProtocol(asyncio.Protocol):
             transport.abort()
             return
         limit_ms = self._server.settings.sessionless_timeout_ms
-        self._sessionless = asyncio.get_running_loop().call_later(limit_ms / 1000, self._end_sessionless)
+        self._sessionless = asyncio.get_running_loop().call_later(limit_ms / 1000, transport.abort)
 
     def connection_lost(self, error: Exception | None) -> None:
         self.transport = None
@@ -91,11 +91,6 @@ class ClientProtocol(asyncio.Protocol):
         if self._sessionless is not None:
             self._sessionless.cancel()
             self._sessionless = None
-
-    def _end_sessionless(self) -> None:
-        self._sessionless = None
-        if self.transport is not None:
-            self.transport.abort()
 
     def pause_writing(self) -> None:
         self._reading()

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import struct
 import zlib
-from collections.abc import Iterator
 from pathlib import Path
 
 from odradek.log._disk import full_sync
@@ -38,7 +37,7 @@ def read_frames(path: Path, magic: bytes) -> tuple[list[bytes], int]:
     while at < len(data):
         payload = _frame_at(data, at)
         if payload is None:
-            if any(True for _ in _later_frames(data, at + 1)):
+            if _has_frame_after(data, at):
                 raise StoreError(
                     f"{path} is damaged at byte {at}: valid records follow, so this is not a torn write and the file "
                     "cannot be loaded"
@@ -60,12 +59,11 @@ def _frame_at(data: bytes, at: int) -> bytes | None:
     return payload
 
 
-def _later_frames(data: bytes, start: int) -> Iterator[int]:
-    at = data.find(_MARK, start)
-    while at >= 0:
+def _has_frame_after(data: bytes, at: int) -> bool:
+    while (at := data.find(_MARK, at + 1)) >= 0:
         if _frame_at(data, at) is not None:
-            yield at
-        at = data.find(_MARK, at + 1)
+            return True
+    return False
 
 
 def write_durably(path: Path, data: bytes) -> None:

@@ -183,9 +183,7 @@ class Server:
                 _, client, frame = self._waiting.popleft()
                 client.waiting -= 1
                 self._deliver(client, frame)
-            dirty, self._dirty = self._dirty, {}
-            for client in dirty:
-                client.write_out()
+            self.flush()
 
     def _encode(self, message: Message) -> bytes:
         """An event for many is encoded once."""

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from odradek.controller.zk.embedded import acls, transactions
+from odradek.controller.zk.embedded.decoding import decode_acls
 from odradek.controller.zk.embedded.encoding import acl_bytes
 from odradek.controller.zk.embedded.jute import (
     JuteError,
@@ -18,7 +19,7 @@ from odradek.controller.zk.embedded.jute import (
     text_bytes,
     vector_bytes,
 )
-from odradek.controller.zk.embedded.records import Acl, Acls
+from odradek.controller.zk.embedded.records import Acls
 from odradek.controller.zk.embedded.transactions import Change, Part, Transaction
 from odradek.controller.zk.embedded.tree import Node
 
@@ -74,8 +75,7 @@ def _acl(acl: Acls) -> bytes:
 
 
 def _read_acl(reader: Reader) -> Acls:
-    items = reader.vector(lambda: Acl(reader.int32(), reader.text(), reader.text()))
-    return tuple(items) if items else acls.OPEN
+    return decode_acls(reader) or acls.OPEN
 
 
 def _encode_change(change: Change) -> tuple[int, bytes]:
