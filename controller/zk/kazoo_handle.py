@@ -38,7 +38,6 @@ from odradek.controller.zk.ops import (
     SetData,
     Stat,
     Sync,
-    WriteOp,
 )
 from odradek.controller.zk.session import AuthenticationFailedError, ConnectTimeoutError, SessionExpiredError
 from odradek.controller.zk.session_meters import SessionMeters
@@ -182,14 +181,10 @@ class KazooHandle:
                 return client.set_async(self._full(path), data, version)
             case Sync(path):
                 return client.sync_async(self._full(path))
-            case Multi(ops):
-                transaction = client.transaction()
-                transaction.operations.extend(self._wire_op(op) for op in ops)
-                return transaction.commit_async()
-            case GetMany(paths):
+            case Multi() | GetMany():
                 pending = self._threads.async_result()
                 # kazoo's own entry for requests: every request of its public methods goes through it.
-                client._call(MultiRead(tuple(self._full(path) for path in paths)), pending)
+                client._call(self._wire(request), pending)
                 return pending
 
     def await_response(self, request: Request, pending: Any) -> Response:
@@ -203,23 +198,12 @@ class KazooHandle:
             raise SessionExpiredError from None
         except kazoo_errors.AuthFailedError:
             raise AuthenticationFailedError from None
-        except kazoo_errors.ConnectionLoss:
-            return Response(Code.CONNECTION_LOSS)
         except kazoo_errors.ZookeeperError as error:
             return Response(_code_of(error))
 
     def frame_bytes(self, request: Request) -> int:
         """The size that a server compares with its `jute.maxbuffer`."""
-        match request:
-            case Multi(ops):
-                wire = serialization.Transaction([self._wire_op(op) for op in ops])
-            case GetMany(paths):
-                wire = MultiRead(tuple(self._full(path) for path in paths))
-            case GetData(path) | Exists(path) | GetChildren(path) | Sync(path):
-                wire = serialization.Exists(self._full(path), None)  # each is a path and at most a flag
-            case _:
-                wire = self._wire_op(request)
-        return _REQUEST_HEADER_BYTES + len(wire.serialize())
+        return _REQUEST_HEADER_BYTES + len(self._wire(request).serialize())
 
     def forget(self, path: str) -> None:
         """Drop the watches of a path that have no handler any more, so that a reconnect does not restore them."""
@@ -267,9 +251,9 @@ class KazooHandle:
             return Response(Code.OK, path=self._relative(item))
         return Response(Code.OK)
 
-    def _wire_op(self, op: WriteOp) -> Any:
+    def _wire(self, request: Request | Check) -> Any:
         # kazoo's own transaction builder refuses null data, so the wire forms are made here.
-        match op:
+        match request:
             case Create(path, data, ephemeral, sequential):
                 flags = (1 if ephemeral else 0) | (2 if sequential else 0)
                 return serialization.Create(self._full(path), data, acl_for(path, self._secure_acls), flags)
@@ -279,6 +263,12 @@ class KazooHandle:
                 return serialization.SetData(self._full(path), data, version)
             case Check(path, version):
                 return serialization.CheckVersion(self._full(path), version)
+            case Multi(ops):
+                return serialization.Transaction([self._wire(op) for op in ops])
+            case GetMany(paths):
+                return MultiRead(tuple(self._full(path) for path in paths))
+            case GetData(path) | Exists(path) | GetChildren(path) | Sync(path):
+                return serialization.Exists(self._full(path), None)  # for its size: each is a path and at most a flag
 
     def _data_watch(self, path: str) -> Callable[[Change, str], None] | None:
         return self._on_event if self._handlers.watches_data(path) else None
@@ -351,6 +341,4 @@ def _read_result(item: Any) -> Response:
 
 
 def _code_of(error: Exception) -> Code:
-    if isinstance(error, kazoo_errors.ConnectionLoss):
-        return Code.CONNECTION_LOSS
     return _CODES.get(int(getattr(error, "code", Code.OTHER) or 0), Code.OTHER)

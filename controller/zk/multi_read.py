@@ -5,17 +5,14 @@ It leaves no watches. A server that is older answers UNIMPLEMENTED and closes th
 
 from __future__ import annotations
 
-import struct
 from dataclasses import dataclass
 from typing import Any
 
-from kazoo.protocol.serialization import MultiHeader, read_buffer, write_string
+from kazoo.protocol.serialization import MultiHeader, int_struct, read_buffer, stat_struct, write_string
 from kazoo.protocol.states import ZnodeStat
 
 _GET_DATA = 4
 _ERROR = -1
-_STAT = struct.Struct("!qqqqiiiqiiq")
-_INT = struct.Struct("!i")
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,11 +40,11 @@ class MultiRead:
         while not header.done:
             if header.type == _GET_DATA:
                 content, offset = read_buffer(data, offset)
-                results.append((content, ZnodeStat._make(_STAT.unpack_from(data, offset))))
-                offset += _STAT.size
+                results.append((content, ZnodeStat._make(stat_struct.unpack_from(data, offset))))
+                offset += stat_struct.size
             elif header.type == _ERROR:
-                results.append(int(_INT.unpack_from(data, offset)[0]))
-                offset += _INT.size
+                results.append(int(int_struct.unpack_from(data, offset)[0]))
+                offset += int_struct.size
             else:
                 raise ValueError(f"unexpected operation {header.type} in a multiRead response")
             header, offset = MultiHeader.deserialize(data, offset)
