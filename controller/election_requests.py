@@ -13,7 +13,6 @@ from odradek.controller.event_manager import ControllerState
 from odradek.controller.partition_state_machine import StateChangeFailed
 from odradek.controller.states import PartitionStatus
 from odradek.controller.zk import paths
-from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState, PayloadError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -172,8 +171,6 @@ class LeaderElections:
                 results[partition] = ElectionResult(ErrorCode.NONE, leader=outcome.leader)
             elif isinstance(outcome, StateChangeFailed):
                 results[partition] = ElectionResult(_FAILED[election], str(outcome))
-            elif isinstance(outcome, ControllerMovedError):
-                raise outcome
             else:
                 results[partition] = ElectionResult(ErrorCode.UNKNOWN_SERVER_ERROR, str(outcome))
         return results

@@ -68,17 +68,15 @@ class Reassignment:
         results: dict[TopicPartition, PartitionError] = {}
         accepted: dict[TopicPartition, ReplicaAssignment] = {}
         for partition, target in targets.items():
-            error = None if target is None else self._validate(partition, target)
-            if error is None and target is not None and not allow_replication_factor_change:
-                error = self._replication_factor_error(partition, target)
-            if error is not None:
-                results[partition] = error
-                continue
-            assignment = self._next_assignment(partition, target)
-            if assignment is None:
+            current = self._core.context.assignment(partition)
+            if target is None and current.being_reassigned:
+                accepted[partition] = current.reassign_to(current.origin)
+            elif target is None:
                 results[partition] = PartitionError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
+            elif error := self._validate(current, target, allow_replication_factor_change):
+                results[partition] = error
             else:
-                accepted[partition] = assignment
+                accepted[partition] = current.reassign_to(target)
         self._remove_from_znode(lambda partition, _: partition in accepted)
         results.update(self._trigger(accepted))
         return results
@@ -93,12 +91,8 @@ class Reassignment:
         except PayloadError as error:
             logger.warning("Ignoring an invalid %s: %s", paths.REASSIGN_PARTITIONS, error)
             return set()
-        accepted: dict[TopicPartition, ReplicaAssignment] = {}
-        for partition, target in targets.items():
-            assignment = self._next_assignment(partition, target)
-            assert assignment is not None
-            accepted[partition] = assignment
-        results = self._trigger(accepted)
+        current = core.context.assignment
+        results = self._trigger({item: current(item).reassign_to(target) for item, target in targets.items()})
         failed = {partition: error for partition, error in results.items() if not error.ok}
         if failed:
             logger.warning("Could not start the reassignment of %s", failed)
@@ -141,7 +135,9 @@ class Reassignment:
 
     # -- deciding ------------------------------------------------------------------------------------------------------
 
-    def _validate(self, partition: TopicPartition, target: Sequence[int]) -> PartitionError | None:
+    def _validate(
+        self, current: ReplicaAssignment, target: Sequence[int], may_change_factor: bool
+    ) -> PartitionError | None:
         def refuse(message: str) -> PartitionError:
             return PartitionError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, message)
 
@@ -151,30 +147,20 @@ class Reassignment:
             return refuse("Invalid broker id in replica list.")
         if len(set(target)) != len(target):
             return refuse("Duplicate replica ids in partition reassignment replica list.")
-        context = self._core.context
-        adding = context.assignment(partition).reassign_to(target).adding
-        live = context.live_ids
+        adding = current.reassign_to(target).adding
+        live = self._core.context.live_ids
         if not live.issuperset(adding):
             return refuse(
                 f"Replica assignment has brokers that are not alive. Replica list: {list(adding)}, "
                 f"live broker list: {sorted(live)}"
             )
-        return None
-
-    def _replication_factor_error(self, partition: TopicPartition, target: Sequence[int]) -> PartitionError | None:
-        """During a reassignment, the replication factor is that of its target. An unknown partition has none."""
-        current = len(self._core.context.assignment(partition).target)
-        if current in (0, len(target)):
+        # During a reassignment, the replication factor is that of its target. An unknown partition has none.
+        factor = len(current.target)
+        if may_change_factor or factor in (0, len(target)):
             return None
         return PartitionError(
-            ErrorCode.INVALID_REPLICATION_FACTOR, f"The replication factor is changed from {current} to {len(target)}"
+            ErrorCode.INVALID_REPLICATION_FACTOR, f"The replication factor is changed from {factor} to {len(target)}"
         )
-
-    def _next_assignment(self, partition: TopicPartition, target: Sequence[int] | None) -> ReplicaAssignment | None:
-        current = self._core.context.assignment(partition)
-        if target is not None:
-            return current.reassign_to(target)
-        return current.reassign_to(current.origin) if current.being_reassigned else None
 
     def _trigger(self, wanted: Mapping[TopicPartition, ReplicaAssignment]) -> dict[TopicPartition, PartitionError]:
         context = self._core.context
