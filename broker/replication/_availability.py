@@ -69,8 +69,10 @@ class Availability:
 
     def is_fenced(self, tp: TopicPartition, partition: Partition | None, since: int) -> bool:
         """`since` is an earlier value of `fence`. A replica that is gone acknowledges nothing either."""
-        partition = partition or self._partition_of(tp)
-        return partition is None or partition.replica.state.fence > since
+        current = self._partition_of(tp)
+        if current is None or partition not in (None, current):  # `fence_appends` no longer reaches it
+            return True
+        return current.replica.state.fence > since
 
 
 def is_worth_waiting_for(directory: Directory) -> bool:
