@@ -15,6 +15,7 @@ from odradek.broker.replication._leader.cold_reads import ColdRead
 from odradek.broker.replication._replica.remote_tier import AwaitedRead, StoreNeededError, remote_tier_of
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData, LogReadResult
+from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, MemoryRange, OpenFile
 from odradek.log.files.handles import pread_fully
@@ -163,7 +164,7 @@ class LogSource:
             except ColdRead as cold:
                 if not self._is_reading_ahead:
                     self._is_reading_ahead = True
-                    cold.directory.read(partial(self._read_ahead, wanted, committed))
+                    cold.directory.read(partial(self._read_ahead, wanted, committed, first == ahead))
                 return None
             except Busy:
                 return None
@@ -202,15 +203,16 @@ class LogSource:
         finally:
             found.release()
 
-    def _read_ahead(self, wanted: FetchPartitionData, committed: bool) -> None:
+    def _read_ahead(self, wanted: FetchPartitionData, committed: bool, is_repeated: bool) -> None:
         """On a reader thread, without the share partition's lock. The read that follows meets any error again."""
         partition, size = self._partition, wanted.max_bytes + min(4 * wanted.max_bytes, _MAX_READ_BYTES)
         with suppress(Exception):
             partition_reads.read_records(
                 partition, _PARAMS[committed], wanted, size, True, 0, False, None, True
             ).release()
-        self._ahead = wanted.fetch_offset, wanted.max_bytes, self._clock.monotonic_ns() + _PREPARED_NS
-        self._is_reading_ahead = False
+        # A repeated one lasts, or members that always return late would never get these records.
+        until_ns = MAX_INT64 if is_repeated else self._clock.monotonic_ns() + _PREPARED_NS
+        self._ahead, self._is_reading_ahead = (wanted.fetch_offset, wanted.max_bytes, until_ns), False
         partition.environment.delayed.check_all(partition.topic_partition)
 
     def reset_offset(self, reset: OffsetReset) -> int:

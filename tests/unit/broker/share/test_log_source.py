@@ -153,10 +153,8 @@ def test_a_fetch_that_continues_the_last_read_gets_what_its_own_read_would(tmp_p
         assert is_read()
 
 
-def test_groups_that_displace_each_others_checks_cause_few_more_than_they_are_sent(tmp_path, monkeypatch):
-    backlog, queued = Backlog(tmp_path, monkeypatch), []
-    places = [append(backlog.log, bytes(10_000)).first_offset for _ in range(900)][::300]
-    backlog.clock.advance(20_000)
+def cold_partition(backlog, queued, monkeypatch):
+    """Its reads that would wait go to `queued`. They count as the reader's while that is not empty."""
 
     def read_records(_partition, _params, wanted, size, is_first, *rest):
         try:
@@ -169,6 +167,17 @@ def test_groups_that_displace_each_others_checks_cause_few_more_than_they_are_se
         found.records, found.size = info.records, len(info.records)
         return found
 
+    monkeypatch.setattr("odradek.broker.replication._leader.partition_reads.read_records", read_records)
+    environment = SimpleNamespace(delayed=SimpleNamespace(check_all=lambda _: None))
+    partition = SimpleNamespace(topic_id=None, topic_partition=None, leader_epoch=0, environment=environment)
+    return partition
+
+
+def test_groups_that_displace_each_others_checks_cause_few_more_than_they_are_sent(tmp_path, monkeypatch):
+    backlog, queued = Backlog(tmp_path, monkeypatch), []
+    places = [append(backlog.log, bytes(10_000)).first_offset for _ in range(900)][::300]
+    backlog.clock.advance(20_000)
+
     def take(source, offset):
         backlog.clock.advance(20)
         while (span := source.read(offset, offset, 50 << 20, False, True)) is None:
@@ -176,9 +185,7 @@ def test_groups_that_displace_each_others_checks_cause_few_more_than_they_are_se
             queued.clear()
         return span.records.size
 
-    monkeypatch.setattr("odradek.broker.replication._leader.partition_reads.read_records", read_records)
-    environment = SimpleNamespace(delayed=SimpleNamespace(check_all=lambda _: None))
-    partition = SimpleNamespace(topic_id=None, topic_partition=None, leader_epoch=0, environment=environment)
+    partition = cold_partition(backlog, queued, monkeypatch)
     sources = {place: LogSource(partition, backlog.clock) for place in places}
     sent = sum(take(source, place + step) for step in range(20) for place, source in sources.items())
     assert sum(backlog.checks) < 30 * sent
@@ -205,3 +212,24 @@ def test_a_fetch_that_returns_late_has_its_records_prepared_again(tmp_path, monk
     queued.clear()
     backlog.clock.advance(passed_ms)
     assert (source.read(0, 0, 1000, False, True) is not None, not queued) == (is_served, is_served)
+
+
+@pytest.mark.parametrize("count", [1, 100])
+def test_fetches_that_always_return_late_get_the_backlog(tmp_path, monkeypatch, count):
+    """They do not wait for the reader if another partition has records, and its check has expired before the next."""
+    backlog, queued = Backlog(tmp_path, monkeypatch), []
+    first = min(append(backlog.log, bytes(1000)).first_offset for _ in range(300))
+
+    def fetch():
+        backlog.clock.advance(25_000)
+        span = source.read(first, first + count - 1, 1 << 20, False, True)
+        if queued:
+            queued[0]()
+            queued.clear()
+        return span
+
+    partition = cold_partition(backlog, queued, monkeypatch)
+    source = LogSource(partition, backlog.clock)
+    source._used_bytes = 0  # it starts with its smallest read
+    assert fetch() is None
+    assert any(fetch() for _ in range(3))
