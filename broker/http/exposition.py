@@ -15,7 +15,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from http import HTTPStatus
-from itertools import chain, islice
+from itertools import chain, islice, pairwise
 from operator import itemgetter
 from typing import Any
 
@@ -39,13 +39,15 @@ class _Reads:
     """Reads some series that were registered one after the other: what stands together in memory, as all of a
     partition's do, is read together, and the page is put in order afterwards."""
 
-    __slots__ = ("_calls", "_lines", "_reads")
+    __slots__ = ("_calls", "_lines", "_reads", "_starts")
 
     def __init__(self, series: list[Series]) -> None:
         self._lines = [each.line for each in series]
         self._reads = [each.read for each in series]
         self._calls: list[tuple[bool, list[Callable[[], Any]]]] = []
         """Runs of functions that give one value, or (true) some that follow each other here."""
+        self._starts: list[int] = []
+        """The place of each run's first series."""
         place = 0
         while place < len(self._reads):
             read = self._reads[place]
@@ -53,21 +55,22 @@ class _Reads:
             is_many, call = (True, read.together) if following and isinstance(read, Part) else (False, read)
             if not self._calls or self._calls[-1][0] != is_many:
                 self._calls.append((is_many, []))
+                self._starts.append(place)
             self._calls[-1][1].append(call)
             place += following or 1
 
     def values(self) -> list[float]:
-        """Calls from one thread only."""
+        """Calls from one thread only. A run that fails is read again, series by series."""
         values: list[float] = []
-        try:
-            for is_many, calls in self._calls:
+        for (is_many, calls), (start, end) in zip(self._calls, pairwise([*self._starts, None]), strict=True):
+            try:
                 if is_many:
                     for call in calls:
                         values += call()
                 else:
                     values += [call() for call in calls]
-        except Exception:
-            return [_read_or_nan(each, line) for each, line in zip(self._reads, self._lines, strict=True)]
+            except Exception:
+                values[start:] = map(_read_or_nan, self._reads[start:end], self._lines[start:end])
         return values
 
 

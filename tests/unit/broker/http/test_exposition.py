@@ -16,7 +16,7 @@ from odradek.broker.http import exposition as exposition_module
 from odradek.broker.http.exposition import CONTENT_TYPE, Exposition
 from odradek.broker.http.messages import HttpRequest
 from odradek.broker.http.series import Series, series_of
-from odradek.broker.metrics import Metric, MetricName, MetricsRegistry
+from odradek.broker.metrics import Histogram, Metric, MetricName, MetricsRegistry
 from tests.support.paths import ROOT
 from tests.support.platforms import linux_only
 
@@ -191,6 +191,18 @@ def test_what_is_read_together_and_cannot_be_takes_nothing_else_with_it() -> Non
     text = page(Exposition(metrics))
     assert value(text, "kafka_log_log_size", topic="b", partition="0") == 2**53
     assert "kafka_log_log_start{" not in text
+
+
+def test_a_metric_that_cannot_be_read_makes_no_histogram_sort_again(monkeypatch) -> None:
+    sorts, percentiles = [], Histogram.percentiles
+    monkeypatch.setattr(Histogram, "percentiles", lambda *given: sorts.append(1) or percentiles(*given))
+    metrics = registry()
+    metrics.gauge("kafka.log", "Log", "Start", lambda: 1 / 0)
+    metrics.histogram("kafka.network", "RequestMetrics", "TotalTimeMs", request="Produce").update(7)
+    text = page(Exposition(metrics))
+    assert value(text, "kafka_network_requestmetrics_totaltimems_sum", request="Fetch") == 4
+    assert value(text, "kafka_network_requestmetrics_totaltimems", request="Produce", quantile="0.99") == 7
+    assert len(sorts) == 2
 
 
 def test_scrapes_at_the_same_time_show_each_series_with_its_own_value() -> None:
