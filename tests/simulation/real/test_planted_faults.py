@@ -21,6 +21,7 @@ SEEDS = 40
 """An upper bound, far above what they take: any change to the product changes what each seed does."""
 FOUND_SOON = (
     "a_flush_syncs_nothing",
+    "a_window_outlasts_its_segment",
     "duplicates_are_appended_again",
     "a_repeated_batch_is_taken_for_a_gap",
     "undecided_transactions_are_shown",
