@@ -80,6 +80,7 @@ class Worker:
         self._woken = False
         self._stopping = False
         self._thread: threading.Thread | None = None
+        self._is_launched = False
         if workers is not None:
             workers.add(self)
 
@@ -90,7 +91,10 @@ class Worker:
         if self._thread is not None:
             raise RuntimeError(f"{self.name} has already been started")
         self._thread = threading.Thread(target=self._run, name=self.name, daemon=True)
-        self._thread.start()
+        try:
+            self._thread.start()
+        finally:
+            self._is_launched = True  # until then, the thread is not alive either
 
     def wake(self) -> None:
         """There is something to do: step now, or once more after the step in progress. Never blocks."""
@@ -149,7 +153,7 @@ class Worker:
     @property
     def is_dead(self) -> bool:
         """The thread has ended although nobody asked it to."""
-        thread = self._thread
+        thread = self._thread if self._is_launched else None
         return thread is not None and not thread.is_alive() and not self._stopping
 
     # ---- work

@@ -258,3 +258,16 @@ def test_a_worker_starts_once(clock: ManualClock, started: list[Worker]) -> None
     worker = start(started, Worker("w", Steps(), clock))
     with pytest.raises(RuntimeError):
         worker.start()
+
+
+def test_a_worker_is_dead_if_its_thread_cannot_start_but_not_while_it_starts(monkeypatch):
+    worker, seen = Worker("starting", Steps(), SystemClock()), []
+
+    def fail(_):
+        seen.append(worker.is_dead)
+        raise RuntimeError("can't start new thread")
+
+    monkeypatch.setattr(threading.Thread, "start", fail)
+    with pytest.raises(RuntimeError, match="new thread"):
+        worker.start()
+    assert (seen, worker.is_dead) == ([False], True)
