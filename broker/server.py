@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from odradek.broker._departure import Departure
 from odradek.broker.assembly._administration import follow_configs, start_administration
 from odradek.broker.assembly._cluster import (
     hand_over_leadership,
@@ -187,6 +188,7 @@ class BrokerServer:
         context.start_gate.close(scheduler)
         watch_disks(context, scheduler, self.dispatcher, self.socket_server, self.health)
         self.socket_server.start()
+        started.add("membership", self._departure.start_timer)
         started.add("socket server", self.socket_server.shutdown)
         of_zookeeper = self.watchdog.progress
         self.watchdog.progress = lambda: {**of_zookeeper(), **self.socket_server.progress()}
@@ -346,17 +348,24 @@ class BrokerServer:
         doubts = self.replica_manager.doubts
         doubts.load(self.replica_manager.high_watermarks, last_epoch, context.metadata_cache.snapshot)
         stop = Stop(self.zk, config.broker_id, lambda: context.broker_epoch, self.clock)
-        self._parts.add("record of the stop", lambda: self._record_stop(stop))
+        self._departure = Departure(partial(self._record_stop, stop), self._leave_cluster, self.clock)
+        self._parts.add("record of the stop", self._departure.record)
         self.log_manager.on_clean_stop = lambda directory, logs: doubts.store(stop.zxid, directory, logs)
         settings = self.controller_settings = controller_config(config)
         controller = make_controller(context, self.scheduler, info, settings, self.feature_listener)
         self.controller = context.controller = controller
-        self._parts.add("controller", controller.shutdown, after=_ZOOKEEPER)  # so it stops after the log manager
+        self._parts.add("controller", self._departure.leave, after=_ZOOKEEPER)  # so it stops after the log manager
         controller.startup()
 
     def _record_stop(self, stop: Stop) -> None:
         if self.session.is_connected:
             stop.record(self.replica_manager.partitions.online())
+
+    def _leave_cluster(self) -> None:
+        try:
+            self.controller.shutdown()
+        finally:
+            self.zk.close()
 
     def client_endpoints(self) -> Sequence[EndPoint]:
         """Where clients reach this broker; nothing before it serves them."""

@@ -792,3 +792,29 @@ def test_a_broker_with_a_stalled_disk_obeys_sigterm(site):
     cluster.wait_hanging()
     assert cluster.victim.stop() == 1
     assert not (cluster.victim.data / ".kafka_cleanshutdown").exists()
+
+
+@pytest.mark.parametrize("calls", ["write", "sync"])
+def test_a_controller_whose_stop_waits_for_a_disk_is_replaced_meanwhile(site, calls):
+    cluster = site(brokers=3, settings=NEVER_STALLED)
+    slow, healthy, other = cluster.topic_in(0, (0, 1, 2)), cluster.topic_in(1, (0, 1, 2)), cluster.brokers[1]
+    cluster.disk.hang(calls)
+    if calls == "write":
+        send(cluster.connect(), slow)
+        cluster.wait_hanging()
+    cluster.victim.process.terminate()
+
+    def is_replaced():
+        known = wire.call(other, MetadataRequest(topics=[]), 9)
+        return known.controller_id in (1, 2) and {each.node_id for each in known.brokers} == {1, 2}
+
+    eventually(is_replaced, "another controller")
+    assert not write(other, healthy).error_code
+    assert cluster.victim.process.is_running
+    cluster.disk.recover()
+    assert cluster.victim.stop() == 0
+    assert (cluster.victim.data / ".kafka_cleanshutdown").exists()
+    assert "Traceback" not in cluster.victim.process.log_file.read_text()
+    cluster.victim.start()
+    cluster.wait_ready()
+    assert "not known to be as at a clean stop" not in cluster.victim.process.log_file.read_text()

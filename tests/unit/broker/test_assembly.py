@@ -22,6 +22,7 @@ SETTINGS = {
 }
 STOP_ORDER = [
     "socket server",
+    "membership",
     "background scheduler",
     "group config listener",
     "client metrics listener",
