@@ -11,7 +11,7 @@ from weakref import ref
 from odradek.broker.config.share_group_keys import OffsetReset
 from odradek.broker.replication._availability import Busy
 from odradek.broker.replication._leader import partition_reads
-from odradek.broker.replication._leader.cold_reads import ColdRead
+from odradek.broker.replication._leader.cold_reads import ColdRead, reader_for
 from odradek.broker.replication._replica.remote_tier import AwaitedRead, StoreNeededError, remote_tier_of
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData, LogReadResult
@@ -115,7 +115,7 @@ class Source(Protocol):
         """
 
     def reset_offset(self, reset: OffsetReset) -> int:
-        """Where a new share partition starts. Raises a retriable ApiError while the remote store is searched."""
+        """Where a new share partition starts. Raises a retriable ApiError while another thread searches by time."""
 
 
 class LogSource:
@@ -131,7 +131,7 @@ class LogSource:
         self._used_bytes = _MAX_READ_BYTES
         """What fetches have taken of the last read. The next one is twice as large."""
         self._search: tuple[OffsetReset, list[int | Exception]] | None = None
-        """A search of the remote store; the list gets its result."""
+        """A search for the start offset; the list gets its result."""
 
     def bounds(self, committed: bool) -> Bounds:
         partition = self._partition
@@ -217,19 +217,26 @@ class LogSource:
 
     def reset_offset(self, reset: OffsetReset) -> int:
         if self._search is None or self._search[0] != reset:
-            self._search = None
-            try:
-                return self._find_start(reset, may_block=False)
-            except StoreNeededError:
-                self._search = reset, []
-                tier = remote_tier_of(self._partition.environment.remote_tier)
-                tier.look_up([partial(self._find_start, reset, may_block=True)], 0, self._search[1].extend)
+            self._search = reset, []
+            self._begin_search(*self._search)
         if not self._search[1]:
-            raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, "the remote store is being searched for the start offset")
+            raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, "the start offset is being searched for")
         found, self._search = self._search[1][0], None
         if isinstance(found, Exception):
             raise found
         return found
+
+    def _begin_search(self, reset: OffsetReset, found: list[int | Exception]) -> None:
+        try:
+            if reset.strategy == "by_duration" and (directory := reader_for(self._partition.log)) is not None:
+                directory.read(partial(self._begin_search, reset, found))
+            else:
+                found.append(self._find_start(reset, may_block=False))
+        except StoreNeededError:
+            tier = remote_tier_of(self._partition.environment.remote_tier)
+            tier.look_up([partial(self._find_start, reset, may_block=True)], 0, found.extend)
+        except Exception as error:
+            found.append(error)
 
     def _find_start(self, reset: OffsetReset, may_block: bool) -> int:
         timestamp = {"earliest": EARLIEST_TIMESTAMP, "latest": LATEST_TIMESTAMP}.get(reset.strategy)

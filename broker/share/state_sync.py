@@ -178,7 +178,7 @@ class StateSync:
             logger.log(level, "unloading share partition %s: %s", self._owner, error)
             self.stop(ApiError(_FATAL[error.code], str(error)))
             return
-        if not self._is_failing:
+        if not self._is_failing and error.code is not ErrorCode.OFFSET_NOT_AVAILABLE:  # a search is under way
             self._is_failing = True
             logger.warning("cannot load or store the state of share partition %s; retrying: %s", self._owner, error)
         self._scheduler.schedule_once("share-state-retry", self._retry, RETRY_MS)

@@ -7,14 +7,17 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.broker.config.share_group_keys import OffsetReset
 from odradek.broker.replication._health.stalls import is_counted_on
 from odradek.broker.replication._leader import isr_changes as changes
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.isr.state import CommittedIsr
 from odradek.broker.replication.log_dirs.failure_queue import LogDirFailures
 from odradek.broker.replication.results import FetchParams, FetchPartitionData
+from odradek.broker.share.log_source import LogSource
+from odradek.log._directory import Directory
 from odradek.log.partition.fetch_data import FetchIsolation
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages import leader_and_isr, update_metadata
 from odradek.timer.clock import ManualClock, SystemClock
 from tests.support.polling import TIMEOUT_S, eventually
@@ -169,6 +172,22 @@ def test_old_records_are_read_by_the_directory_without_the_partitions_lock(broke
     assert (result.error, bool(result.size)) == (ErrorCode.NONE, not is_cut)
     assert thread.name.startswith("log-dir-0-reader")
     result.release()
+
+
+def test_the_start_of_a_share_group_is_searched_by_the_directory(broker, monkeypatch):
+    broker.lead([1, 2])
+    broker.append()
+    broker.fetch(1)
+    reads, source, reset = [], LogSource(broker.partition, broker.clock), OffsetReset("by_duration", 1 << 60)
+    monkeypatch.setattr(Directory, "read", lambda _, work: reads.append(work))
+    assert (source.reset_offset(OffsetReset("latest", 0)), reads) == (1, [])
+    for _ in range(2):
+        with pytest.raises(ApiError, match="being searched"):
+            source.reset_offset(reset)
+    monkeypatch.setattr(Directory, "is_reader", lambda _: True)
+    [search] = reads
+    search()
+    assert source.reset_offset(reset) == 0
 
 
 @pytest.mark.parametrize(("last_epoch", "error"), [(1, ErrorCode.NONE), (0, ErrorCode.NOT_LEADER_OR_FOLLOWER)])
