@@ -101,25 +101,25 @@ def _search(
     call: Call[ListOffsetsRequest], response: ListOffsetsResponse, left: deque[_Lookup], remote: list[_Lookup]
 ) -> None:
     """Each log is searched by a reader of its directory. What needs the remote store follows."""
-    while left:
-        tp, asked, answers, position = lookup = left[0]
-        try:
-            if (directory := reader_for(call.broker.replica_manager.partitions.get_log(tp))) is not None:
-                directory.read(partial(_search, call, response, left, remote))
-                return
-            answers[position] = _answer(call, tp, asked)
-        except Busy:
-            answers[position].error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
-        except StoreNeededError:
-            remote.append(lookup)
-        except Exception as error:
-            fail_call(call, error)
-            return
-        left.popleft()
-    if remote:
-        _respond_after(call, response, remote)
-    else:
-        call.respond(response)
+    try:
+        while left:
+            tp, asked, answers, position = lookup = left[0]
+            try:
+                if (directory := reader_for(call.broker.replica_manager.partitions.get_log(tp))) is not None:
+                    directory.read(partial(_search, call, response, left, remote))
+                    return
+                answers[position] = _answer(call, tp, asked)
+            except Busy:
+                answers[position].error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
+            except StoreNeededError:
+                remote.append(lookup)
+            left.popleft()
+        if remote:
+            _respond_after(call, response, remote)
+        else:
+            call.respond(response)
+    except Exception as error:
+        fail_call(call, error)
 
 
 def _respond_after(call: Call[ListOffsetsRequest], response: ListOffsetsResponse, remote: list[_Lookup]) -> None:

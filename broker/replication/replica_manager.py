@@ -355,7 +355,7 @@ class ReplicaManager:
         try:
             results = read_entries(self, self._selector, params, entries, True, 0, earlier, True)
         except ColdRead as cold:
-            cold.finish(partial(self._respond_or_wait, params, entries, callback, standby))
+            cold.finish(callback, partial(self._respond_or_wait, params, entries, callback, standby))
         else:
             self._respond_or_wait(params, entries, callback, standby, results)
 

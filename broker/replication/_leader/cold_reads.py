@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from odradek.broker.replication._availability import Busy
 from odradek.broker.replication.partition import Partition
-from odradek.broker.replication.results import FetchParams, LogReadResult
+from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
 from odradek.log._directory import Directory
 from odradek.log.partition.fetch_data import FetchDataInfo
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ErrorCode
 
 Results = list[tuple[TopicPartition, LogReadResult]]
 
@@ -20,22 +21,33 @@ class ColdRead(Exception):
 
     results: Results
     """Of a fetch: what it has read so far."""
+    rest: Sequence[FetchEntry]
     read_rest: Callable[[], Results]
 
     def __init__(self, directory: Directory) -> None:
         self.directory = directory
 
-    def finish(self, then: Callable[[Results], None]) -> None:
-        """Go on with the fetch, from directory to directory. The last reader calls `then` with all results."""
+    def finish(self, respond: Callable[[Results], None], then: Callable[[Results], None] | None = None) -> None:
+        """Go on with the fetch, from directory to directory. The last reader gives all results to `then` or `respond`.
+
+        If anything raises, `respond` gets an error for each partition; a second response to a request is dropped.
+        """
 
         def read() -> None:
+            results = self.results
             try:
-                results = self.results + self.read_rest()
-            except ColdRead as following:
-                following.results[:0] = self.results
-                following.finish(then)
-            else:
-                then(results)
+                try:
+                    results = results + self.read_rest()
+                except ColdRead as following:
+                    following.results[:0] = results
+                    following.finish(respond, then)
+                else:
+                    (then or respond)(results)
+            except Exception:
+                for _, result in results:
+                    result.release()
+                respond([(tp, LogReadResult(ErrorCode.UNKNOWN_SERVER_ERROR)) for tp, _ in (*self.results, *self.rest)])
+                raise
 
         self.directory.read(read)
 

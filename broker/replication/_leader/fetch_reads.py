@@ -99,7 +99,7 @@ def read_entries(
                 )
         except ColdRead as cold:
             _check_moved(manager, moved)
-            cold.results = results
+            cold.results, cold.rest = results, entries[len(results) :]
             cold.read_rest = _rest(manager, selector, params, entries, is_progress, read_before, earlier, results)
             raise
         except Exception as error:
