@@ -14,7 +14,7 @@ from __future__ import annotations
 import mmap
 import os
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from threading import RLock
 from typing import ClassVar
 
@@ -220,7 +220,8 @@ class IndexFile(MovableFile):
             # Wait for the disk here: a page fault would stop every thread of the interpreter.
             for position in range(0, self.used_bytes, _READ_AHEAD_BYTES):
                 read_at(fd, min(_READ_AHEAD_BYTES, self.used_bytes - position), position)
-            mapping = with_descriptor(self._bound, self, lambda: mmap.mmap(fd, self._length, access=mmap.ACCESS_READ))
+            create = partial(watched, mmap.mmap, fd, self._length, mmap.MAP_SHARED, mmap.PROT_READ)
+            mapping = with_descriptor(self._bound, self, create)
         finally:
             if opened:
                 watched_close(fd)

@@ -13,6 +13,7 @@ from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 
+from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, InconsistentMetadataError
 from odradek.log.files._batch_scan import intact_in
@@ -69,7 +70,7 @@ class LoadChecks:
                 self._seals[base] = Seal.of_loss(closed[base])
                 write_seal(self._directory, base, self._seals[base])
             sync_seals(self._directory, [base])  # once the file is there, nothing else shows the loss
-            Path(offset_file(self._directory, base, LOG_SUFFIX)).touch()
+            watched(Path.touch, Path(offset_file(self._directory, base, LOG_SUFFIX)))
         return bases
 
     def check_closed(self, segment: LogSegment, end_offset: int, names: Collection[str]) -> None:

@@ -8,7 +8,7 @@ import logging
 import os
 import threading
 
-from odradek.log._disk import full_sync
+from odradek.log._disk import full_sync, watched_close
 from odradek.log.errors import LogError
 from odradek.log.files.checkpoint import (
     HIGH_WATERMARK_CHECKPOINT,
@@ -82,7 +82,7 @@ class LogDir:
                 unlink_if_exists(os.path.join(self.path, LOCK_FILE))
         finally:
             # Closing any descriptor of the file drops a POSIX lock.
-            os.close(fd)
+            watched_close(fd)
 
     # ---- clean-shutdown marker
 

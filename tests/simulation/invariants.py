@@ -67,6 +67,8 @@ class Invariant(Enum):
     REPLICAS_RECOVER = "after the last fault all brokers and replicas return"
     CLIENTS_PROGRESS = "after the last fault all clients finish"
     LOCK_ORDER = "locks are taken in the written order, and no others in a circle"
+    WATCHED_CALLS = "a running broker watches each of its calls on a log directory"
+    LOOP_CHECKS = "an event loop checks no records"
     NO_BUSY_LOOP = "every thread eventually waits"
 
 

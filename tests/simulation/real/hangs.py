@@ -13,6 +13,7 @@ from tests.simulation.invariants import Invariant
 from tests.simulation.real import threads
 from tests.simulation.real.brokers import Cluster, SimBroker
 from tests.simulation.real.disk import path_of_file
+from tests.simulation.real.disk_rules import DiskRules
 from tests.simulation.real.history import History
 from tests.simulation.real.stories import STORIES, Repertoire, is_healthy
 from tests.simulation.real.substitutes import simulate_all_locks
@@ -49,6 +50,7 @@ class Hangs:
         simulate_all_locks(cluster.patch)  # a thread may now wait under the locks of a log
         for name in ("pread", "preadv", "pwrite", "write", "fsync", "open", "rename", "replace", "mkdir", "unlink"):
             cluster.patch(os, name, update_wrapper(partial(self._call, name, getattr(os, name)), getattr(os, name)))
+        DiskRules(cluster)
         cluster.runtime.watchers.append(self._check)
 
     def _call(self, name: str, call: Callable[..., Any], file: Any, *rest: Any, **named: Any) -> Any:

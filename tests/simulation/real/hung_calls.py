@@ -33,6 +33,7 @@ from tests.simulation.real import threads
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import Client
 from tests.simulation.real.disk import path_of_file
+from tests.simulation.real.disk_rules import DiskRules
 from tests.simulation.real.history import History
 from tests.simulation.real.scripted_site import CONFIG, TP, Site
 from tests.simulation.real.substitutes import simulate_all_locks
@@ -68,6 +69,7 @@ def hanging_site(directory):
         with Cluster(0, directory, 4, SETTINGS) as cluster:
             site, calls = Site(cluster, cluster.patch), Calls()
             simulate_all_locks(cluster.patch)
+            DiskRules(cluster)
             for module in (_disk, _watch):
                 cluster.patch(module, "CALLS", calls)
             site.begin(8, min_insync_replicas=2)

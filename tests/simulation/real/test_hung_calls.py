@@ -1,8 +1,23 @@
 """One call hangs, or the disks of several brokers do."""
 
+import operator
+from unittest.mock import Mock
+
 import pytest
 
+from odradek.broker.api import list_offsets
+from odradek.broker.replication._leader import cold_reads, fetch_reads
+from odradek.broker.replication._replica.remote_tier import StoreNeededError
+from odradek.broker.replication.replica_manager import ReplicaManager
+from odradek.broker.requests._fetch.responses import Responses
+from odradek.log.files import _read_errors
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from tests.simulation.invariants import Invariant, InvariantBroken
+from tests.simulation.real.disk_rules import DiskRules
 from tests.simulation.real.hung_calls import STALL_MS, failures, hanging_site, send
+from tests.simulation.real.ledger import ledger
+from tests.simulation.real.repairs import a_lost_segment_is_pieced_together_from_two_damaged_replicas
 from tests.simulation.real.scripted_site import TP
 from tests.support import wire
 
@@ -33,3 +48,58 @@ def test_a_stalled_replica_leaves_only_if_that_helps(tmp_path, stalled, leader, 
         site.produce(2)
         calls.over.set()
         site.check_whole(1, 2, 3)
+
+
+def test_a_failed_directory_is_given_up_by_watched_calls(tmp_path):
+    with hanging_site(tmp_path) as (site, _):
+        site.cluster.brokers[1].server.log_manager.report_failure(site.log(1).parent_dir, "EIO")
+        site.wait(lambda: set(site.state.isr) == {2, 3})
+
+
+@pytest.mark.parametrize(
+    ("rule", "fault"),
+    [
+        (Invariant.WATCHED_CALLS, (_read_errors, "watched", operator.call)),
+        (Invariant.LOOP_CHECKS, (cold_reads, "reader_for", lambda log, is_follower: None)),
+    ],
+)
+def test_a_read_of_old_records_that_breaks_a_rule_is_found(tmp_path, rule, fault):
+    with hanging_site(tmp_path) as (site, _):
+        site.cluster.runtime.run_for(2_500)  # until the records are no longer fresh
+        site.patch(*fault)
+        with pytest.raises(InvariantBroken, match=rule.name):
+            site.ask(1, wire.fetch_request(TP.topic, 1), 11)
+
+
+@pytest.mark.parametrize(
+    ("owner", "name"), [(fetch_reads, "read_entries"), (ReplicaManager, "_respond_or_wait"), (Responses, "respond")]
+)
+def test_a_fetch_that_raises_on_a_reader_thread_gets_an_error_and_keeps_no_file(tmp_path, owner, name):
+    with hanging_site(tmp_path) as (site, _):
+        site.cluster.runtime.run_for(2_500)
+        function, failed = getattr(owner, name), []
+
+        def fail_once(*arguments):
+            if failed or "reader" not in site.cluster.runtime.current.name:
+                return function(*arguments)
+            failed.append(arguments[-1])
+            raise RuntimeError
+
+        site.patch(owner, name, fail_once)
+        response = site.ask(1, wire.fetch_request(TP.topic, 1), 11)
+        assert response.responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
+        assert owner is fetch_reads or [result.records for _, result in failed[0]] == [None]
+
+
+def test_a_search_by_time_that_raises_on_a_reader_thread_gets_an_error(tmp_path):
+    with hanging_site(tmp_path) as (site, _):
+        site.patch(list_offsets, "_answer", Mock(side_effect=StoreNeededError))  # and the broker has no store
+        topic = ListOffsetsTopic(name=TP.topic, partitions=[ListOffsetsPartition(timestamp=1)])
+        response = site.ask(1, ListOffsetsRequest(replica_id=-1, topics=[topic]), 5)
+        assert response.topics[0].partitions[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
+
+
+def test_a_repair_keeps_the_rules(tmp_path):
+    with ledger(0, tmp_path) as site:
+        DiskRules(site.cluster)
+        a_lost_segment_is_pieced_together_from_two_damaged_replicas(site)
