@@ -52,7 +52,7 @@ ORDERS = {
         records files producers partition cleaner management _remote tools
     """,
     "broker": """
-        _lock_order linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals
+        _lock_order linear_regex internal_topic_names gauge_family metrics registration _departure stopping stop_signals
         watchdog config logging cluster security quotas replication _tiering coordinator fetching share groups
         transactions topics http telemetry admin requests api turns server_settings server_gauges
         descriptor_budget start_failures assembly console server server_process
