@@ -16,6 +16,7 @@ import os
 import threading
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Hashable
+from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
@@ -76,6 +77,7 @@ class _Attempt:
     work: Work
     keys: Collection[Hashable]
     then: Work | None
+    is_awaited: bool
     is_done: bool = False
     is_late: bool = False
     failure: Exception | None = None
@@ -95,6 +97,8 @@ class Directory:
         """The threads that are doing a `read`. Lock-free: each adds and discards itself."""
         self._watch = watch
         self._late_total = 0
+        self._late_awaited = 0
+        self._control_thread: int | None = None
         self._blocks: deque[tuple[int, int]] = deque(maxlen=_REMEMBERED_BLOCKS)  # the end and the length of each
         self._has_threads = False
         self._make_queues("log-dir", None)
@@ -122,6 +126,14 @@ class Directory:
     def responds(self) -> bool:
         """Whether work that has a choice may begin here."""
         return not (self.late_attempts or self.state.is_blocked or self.state.is_stalled)
+
+    def refuses(self, key: Hashable) -> bool:
+        """Whether requests must stay away from it: the directory is blocked, has failed, or owes it an attempt."""
+        return self.state.is_blocked or key in self.late_keys or (self.state.has_failed and self.late_attempts > 0)
+
+    def waits_for(self, thread: int) -> bool:
+        """Whether an awaited attempt is late, and the thread does it or one before it."""
+        return self._late_awaited > 0 and thread == self._control_thread
 
     @property
     def has_room(self) -> bool:
@@ -197,16 +209,18 @@ class Directory:
             else:
                 del self._watch.deferred[locks[0]]
 
-    def attempt(self, work: Work, keys: Collection[Hashable] = (), then: Work | None = None) -> bool:
+    def attempt(
+        self, work: Work, keys: Collection[Hashable] = (), then: Work | None = None, *, is_awaited: bool = True
+    ) -> bool:
         """Have the directory's thread do `work` after all earlier attempts, and wait for it. Raises what it raises.
 
         Returns False if a slow call is in the way. The attempt is then *late*: the work is done later and followed by
-        `then`. Until then its `keys` are among `late_keys`.
+        `then`. Until then its `keys` are among `late_keys`. Unless clients wait for it, it stalls nothing.
         """
         if not self._has_threads:
             work()
             return True
-        watch, attempt = self._watch, _Attempt(work, keys, then)
+        watch, attempt = self._watch, _Attempt(work, keys, then, is_awaited)
         self._control.submit(partial(self._do, attempt))
         began_ms = watch.clock.monotonic_ms()
         with watch.changed:
@@ -215,7 +229,7 @@ class Directory:
                 is_slow = self.state.slow_ms >= _PATIENCE_MS and (self.late_attempts or waited_ms >= SLOW_MS)
                 if is_slow or (watch.is_slow and waited_ms >= 2 * _PATIENCE_MS):  # it may need another directory too
                     attempt.is_late = True
-                    self._count_late(keys, 1)
+                    self._count_late(attempt, 1)
                     return False
                 watch.clock.wait(watch.changed, CHECK_MS)
         if attempt.failure is not None:
@@ -223,8 +237,9 @@ class Directory:
         return True
 
     def _do(self, attempt: _Attempt) -> None:
+        self._control_thread = threading.get_ident()
         try:
-            with awaited():
+            with awaited() if attempt.is_awaited else nullcontext():
                 attempt.work()
         except Exception as error:
             attempt.failure = error
@@ -233,16 +248,17 @@ class Directory:
             self._watch.changed.notify_all()
             if not attempt.is_late:
                 return
-            self._count_late(attempt.keys, -1)
+            self._count_late(attempt, -1)
         if attempt.failure is not None:
             raise attempt.failure
         if attempt.then is not None:
             attempt.then()
 
-    def _count_late(self, keys: Collection[Hashable], change: int) -> None:
+    def _count_late(self, attempt: _Attempt, change: int) -> None:
         self.late_attempts += change
-        self._late_total += change * len(keys)
-        for key in keys:
+        self._late_awaited += change * attempt.is_awaited
+        self._late_total += change * len(attempt.keys)
+        for key in attempt.keys:
             self.late_keys[key] += change
             if not self.late_keys[key]:
                 del self.late_keys[key]

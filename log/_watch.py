@@ -162,7 +162,7 @@ class DiskWatch:
                 continue
             call = self._calls[key] = known.get(key) or _Call(thread, getattr(function, "__name__", "a call"))
             call.age_ms += CHECK_MS
-            if thread in AWAITED:
+            if thread in AWAITED or (call.directory is not None and call.directory.waits_for(thread)):
                 call.waited_ms = call.age_ms
             else:
                 call.waited_ms = call.waited_ms + CHECK_MS if call.stuck else 0

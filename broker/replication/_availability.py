@@ -38,10 +38,8 @@ class Availability:
         partition = self._partition_of(tp)
         # A move to another directory writes under the partition's lock.
         for log in () if partition is None else (partition.log, partition.future_log):
-            if log is not None:
-                directory = self.disks[log.parent_dir]
-                if directory.state.is_blocked or (directory.state.has_failed and directory.late_attempts):
-                    return directory
+            if log is not None and (directory := self.disks[log.parent_dir]).refuses(tp):
+                return directory
         return None
 
     def is_blocked(self, topic: str, number: int) -> bool:
@@ -94,6 +92,16 @@ def is_free(partition: Partition) -> bool:
     """Wait for its locks; False if a call that a disk does not answer keeps one."""
     log = partition.log
     return log is None or log.env.disks.is_free(partition.lock, log.lock)
+
+
+def can_follow(partition: Partition, *, has_records: bool) -> bool:
+    """Whether a fetcher, which serves other partitions too, can apply a response without waiting for a slow call."""
+    log = partition.log
+    if log is not None and has_records and log.metadata_dirty:  # the first append waits for the sync of the topic id
+        disks = log.env.disks
+        if disks[log.parent_dir].state.slow_ms or not disks.is_free(log.files_lock):
+            return False
+    return is_free(partition)
 
 
 def when_free(partition: Partition, work: Callable[[], None]) -> None:

@@ -354,7 +354,8 @@ class RoleChanges:
             for directory, states in by_directory.items():
                 found: dict[TopicPartition, ErrorCode] = {}
                 keys = [tp for tp, _, _ in states]
-                if manager.disks[directory].attempt(partial(self._stop_all, states, found, on_stopped), keys):
+                work = partial(self._stop_all, states, found, on_stopped)
+                if manager.disks[directory].attempt(work, keys, is_awaited=False):
                     errors.update(found)
                 else:
                     errors.update(dict.fromkeys(keys, self._late_result(directory)))

@@ -136,7 +136,7 @@ class LogSource:
     def bounds(self, committed: bool) -> Bounds:
         partition = self._partition
         log = partition.log
-        if log is not None and log.env.disks.is_blocking and not log.env.disks[log.parent_dir].responds:
+        if log is not None and log.env.disks.is_blocking and log.env.disks[log.parent_dir].refuses(log.topic_partition):
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "the log directory does not respond")
         with partition.lock:
             log = partition.local_log(NO_EPOCH, require_leader=True)

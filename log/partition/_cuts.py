@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -57,12 +57,13 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
     """
     if offset < 0:
         raise ValueError(f"cannot truncate {log.topic_partition} to the negative offset {offset}")
-    with log.io(f"truncating {log.topic_partition} to {offset}"), log.lock, log.files_lock:
+    with log.io(f"truncating {log.topic_partition} to {offset}"), log.lock, ExitStack() as locks:
         local, end = log.local, log.log_end_offset
         if offset >= end:
             logger.debug("%s: nothing to truncate: %d is not below the log end", log.topic_partition, offset)
             log.leader_epoch_cache.truncate_from_end(offset)
             return range(end, end)
+        locks.enter_context(log.files_lock)  # a background sync may keep it, and every new follower comes here
         logger.info("%s: truncating to %d", log.topic_partition, offset)
         segment = local.segments.floor(offset)
         if segment is None:

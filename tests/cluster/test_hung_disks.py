@@ -818,3 +818,21 @@ def test_a_controller_whose_stop_waits_for_a_disk_is_replaced_meanwhile(site, ca
     cluster.victim.start()
     cluster.wait_ready()
     assert "not known to be as at a clean stop" not in cluster.victim.process.log_file.read_text()
+
+
+@pytest.mark.parametrize("event", ["creation", "deletion"])
+def test_syncs_hang_on_all_replicas_while_a_topic_comes_or_goes_and_the_others_are_served(site, event):
+    cluster = site(brokers=3, directories=1, settings=STALLED_SOON, everywhere=True)
+    broker, old, other = cluster.victim, cluster.topic_in(0, (0, 1, 2)), cluster.topic_in(0, (0, 1, 2), min_isr=3)
+    for disk in cluster.disks[event == "creation" :]:  # the leader takes the first write, and its followers cannot
+        disk.hang("sync")
+    if event == "creation":
+        assert not write(broker, cluster.create_topic(None, [(0, 1, 2)]), acks=1).error_code
+    else:
+        cluster.delete_topic(old)
+    eventually(lambda: all(disk.is_hanging for disk in cluster.disks[1:]), "the syncs")
+    for _ in range(2 * STALL_MS // 250):
+        assert not write(broker, other).error_code
+        wire.pause(0.25)
+    assert seen_partitions(broker, other)[0] == (0, {0, 1, 2}, {0, 1, 2})
+    assert not any("is stalled" in each.process.log_file.read_text() for each in cluster.brokers)

@@ -19,6 +19,7 @@ from functools import partial
 from typing import TypeVar
 
 from odradek.broker.config.versions import MetadataVersion
+from odradek.broker.replication._availability import can_follow
 from odradek.broker.replication._repair.peers import NO_ANSWER
 from odradek.broker.replication._replica.state import may_fetch
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
@@ -373,6 +374,10 @@ class ReplicaFetcher:
         if not state.is_ready(self._clock.monotonic_ms() if state.delay_until_ms else 0):
             return
         if state.current_leader_epoch != asked.current_leader_epoch:
+            return
+        partition = self._partitions.get(tp)
+        if partition is not None and not can_follow(partition, has_records=bool(answer.records)):
+            self._delay(tp)
             return
         try:
             self._apply_one(tp, answer, state)

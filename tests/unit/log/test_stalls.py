@@ -292,3 +292,15 @@ def test_every_call_on_the_files_of_a_log_is_watched():
     ]
     # The first is within a watched function, the second closes a copy of /dev/null.
     assert sorted(found, reverse=True) == ["log/files/handles.py: os.scandir", "log/files/handles.py: os.close"]
+
+
+def test_an_attempt_that_nobody_waits_for_stalls_its_directory_only_once_another_is_behind_it(watch):
+    over = threading.Event()
+    watch.start()
+    assert not watch.a.attempt(lambda: watched(lambda _: over.wait(), watch.a.path), ["x"], is_awaited=False)
+    eventually(lambda: watch.a.state.slow_ms > TIMEOUT_MS)
+    assert (watch.a.state.is_stalled, watch.a.refuses("x"), watch.a.refuses("y")) == (False, True, False)
+    assert not watch.a.attempt(lambda: None, ["y"])
+    eventually(lambda: watch.a.state.is_stalled)
+    over.set()
+    eventually(lambda: watch.a.responds)

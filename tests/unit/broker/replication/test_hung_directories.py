@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.broker.config.share_group_keys import OffsetReset
+from odradek.broker.replication._availability import can_follow
 from odradek.broker.replication._health.stalls import is_counted_on
 from odradek.broker.replication._leader import isr_changes as changes
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
@@ -199,3 +200,19 @@ def test_a_follower_of_a_blocked_directory_has_to_back_off_only_if_its_log_may_d
         broker.disks.block([thread])
         result, _ = fetch(broker, 2, 1, last_epoch)
     assert (result.error, result.size) == (error, 0)
+
+
+def test_a_fetcher_leaves_out_a_partition_that_a_slow_background_call_keeps(broker):
+    broker.lead([1, 2])
+    partition, log = broker.partition, broker.partition.log
+    log.metadata_dirty = True
+    assert can_follow(partition, has_records=True)
+    with hanging(broker.home):
+        check(broker.disks, 300)
+        assert (can_follow(partition, has_records=True), can_follow(partition, has_records=False)) == (False, True)
+        log.metadata_dirty = False
+        with taken(log.files_lock):
+            assert can_follow(partition, has_records=True)
+            partition.truncate_to(log.log_end_offset)
+        with taken(log.lock):
+            assert not can_follow(partition, has_records=False)
