@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.broker.api.describe_log_dirs import _space
 from odradek.broker.config.share_group_keys import OffsetReset
 from odradek.broker.replication._availability import can_follow
 from odradek.broker.replication._health.stalls import is_counted_on
@@ -216,3 +217,14 @@ def test_a_fetcher_leaves_out_a_partition_that_a_slow_background_call_keeps(brok
             partition.truncate_to(log.log_end_offset)
         with taken(log.lock):
             assert not can_follow(partition, has_records=False)
+
+
+def test_a_directory_that_is_blocked_for_a_moment_is_still_described(broker):
+    with hanging(broker.home) as thread:
+        check(broker.disks, 300)
+        broker.disks.crews.append(lambda block: block([thread]))
+        for passed_ms, error in ((100, ErrorCode.NONE), (700, ErrorCode.REQUEST_TIMED_OUT)):
+            check(broker.disks, passed_ms)
+            assert broker.home.state.is_blocked
+            broker.disks.clock = SimpleNamespace(monotonic_ms=lambda: 0, wait=SystemClock().wait)  # it stays patient
+            assert _space(broker.disks, broker.home.path).error_code == error
