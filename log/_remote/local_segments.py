@@ -14,6 +14,7 @@ from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.handles import pread_fully
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition._damage import readable_until
+from odradek.log.partition._locks import both_locks
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, peek
 
@@ -42,7 +43,7 @@ def closed_segment(leadership: Leadership, offset: int) -> ClosedSegment | None:
     """The rest of the segment that holds `offset`, if it is closed and lies below the last stable offset."""
     log = leadership.log
     with _reading(leadership), ExitStack() as while_names_stay:
-        with log.lock:
+        with both_locks(log):
             leadership.check()
             segment, following = log.local.segments.floor(offset), log.local.segments.higher(offset)
             if segment is None or following is None or following.base_offset > log.last_stable_offset:

@@ -36,6 +36,7 @@ from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.management._lacking_records import lacking_offsets
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import announce, report_damage
+from odradek.log.partition._locks import both_locks
 from odradek.log.partition._producer_replay import (
     _intact_batches,
     load_producers,
@@ -97,7 +98,7 @@ def record_loss(log: PartitionLog, offset: int) -> None:
         return
     ends = [*(offsets.stop for _, offsets in check.intact), *(each.last_offset + 1 for each in check.damage)]
     gap = range(max(ends, default=check.base_offset), check.expected.offsets.stop)
-    with log.io("recording damage"), log.lock, log.files_lock:
+    with log.io("recording damage"), both_locks(log):
         if not gap or segments.floor(gap.start) is not before or segments.get(gap.stop) is None:
             return
         _add_lost_segment(log, gap)
@@ -106,7 +107,7 @@ def record_loss(log: PartitionLog, offset: int) -> None:
 
 def record_lost_front(log: PartitionLog, offsets: range) -> None:
     """Another replica has records before this log's first segment: they become a lost one. Raises `StorageError`."""
-    with log.io("recording damage"), log.lock, log.files_lock:
+    with log.io("recording damage"), both_locks(log):
         if log.offline or log.local.segments.first_base_offset != offsets.stop:
             return
         _add_lost_segment(log, offsets)
@@ -293,7 +294,7 @@ class Splice:
         for segment, following in pairwise(later):
             load_producers(producers, _intact_batches(segment, segment.base_offset, following.base_offset))
             snapshots[following.base_offset] = encode_snapshot(producers.entries())
-        with log.io("rebuilding the producer state"), log.lock, log.files_lock:
+        with log.io("rebuilding the producer state"), both_locks(log):
             self._check_unchanged()
             damaged = {each.segment for each in log.damage}
             later = [

@@ -19,6 +19,7 @@ from odradek.log.files.names import INDEX_SUFFIX, TIME_INDEX_SUFFIX
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.partition._damage import change_damage
+from odradek.log.partition._locks import both_locks
 from odradek.log.partition._producer_replay import has_transactional_batch, open_transactions_at
 from odradek.log.partition._segment_check import Expected, ReadAt, SegmentCheck
 from odradek.log.partition.local_log import LogEnvironment
@@ -127,14 +128,13 @@ def _apply(log: PartitionLog, state: _State, check: SegmentCheck) -> bool:
     def record() -> None:
         change_damage(log, lambda known: [*(each for each in known if each.segment != base), *check.damage])
 
-    with log.lock:
+    with both_locks(log):
         if _state(log, base) != state:
             return False
         if check.damage:  # first: it keeps readers from an index that is rebuilt without the markers in the damage
             record()
-        with log.files_lock:
-            if not check.expected.is_growing:
-                _mend_files(log, segment, check)
+        if not check.expected.is_growing:
+            _mend_files(log, segment, check)
         if log.damage:
             record()
         is_corrected = check.has_wrong_epochs and not check.damage and _merge_epochs(log, check)
@@ -148,7 +148,7 @@ def _apply(log: PartitionLog, state: _State, check: SegmentCheck) -> bool:
 
 def _mend_empty_end(log: PartitionLog, state: _State) -> None:
     """An active segment without records has nothing to check, but takes no append while one of its files is gone."""
-    with log.io(f"checking {log.topic_partition}"), log.lock, log.files_lock:
+    with log.io(f"checking {log.topic_partition}"), both_locks(log):
         if log.offline or (segment := log.active_segment) is not state.segment or segment.size:
             return
         paths = segment.path, segment.offset_index.path, segment.time_index.path

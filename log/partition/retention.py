@@ -11,6 +11,7 @@ from odradek.log.config import LogConfig
 from odradek.log.files.checkpoint import _read_start
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._cuts import discard_snapshots, sync_start
+from odradek.log.partition._locks import both_locks
 from odradek.log.partition.partition_log import PartitionLog
 
 Breach = Callable[[LogSegment, LogSegment | None], bool]
@@ -121,7 +122,7 @@ def delete_oldest(
     Both are called under the log's lock. Returns the number of segments deleted.
     """
     with ExitStack() as until_renamed:
-        with log.lock:
+        with both_locks(log):
             doomed = choose()
             if not doomed:
                 return 0
