@@ -65,7 +65,7 @@ def members_of_any_epoch_may_commit(patch: Patch) -> None:
     patch.setattr(ConsumerGroup, "commit_error", lambda self, committer: ErrorCode.NONE)
 
 
-@mutation(Invariant.GROUP_MEMBERSHIP)
+@mutation(Invariant.COMMIT_FENCING)
 def a_heartbeat_of_any_epoch_is_good(patch: Patch) -> None:
     """Of members that are not known, too: they come in as they are."""
     patch.setattr(membership, "check_epoch", lambda current, epoch, owned: None)
