@@ -26,7 +26,8 @@ class Departure:
         self._record: Callable[[], None] | None = record
         self._leave: Callable[[], None] | None = leave
         self._clock = clock
-        self._lock = threading.RLock()
+        self._recording = threading.Lock()
+        self._leaving = threading.Lock()  # may wait for ZooKeeper, while the logs are to be closed
         self._due_ms = 0
         self._timer = Worker("departure", self._leave_if_due, clock)
 
@@ -36,15 +37,15 @@ class Departure:
         self._timer.start()
 
     def record(self) -> None:
-        with self._lock:
+        with self._recording:
             record, self._record = self._record, None
             if record is not None:
                 record()
 
     def leave(self) -> None:
         self._timer.request_stop()
-        with self._lock:
-            self.record()
+        self.record()
+        with self._leaving:
             leave, self._leave = self._leave, None
             if leave is not None:
                 leave()

@@ -1,8 +1,11 @@
 """A stopping broker records its stop and leaves the cluster once, and early only if the stop is slow."""
 
+import threading
+
 from odradek.broker._departure import LEAVE_MS, Departure
 from odradek.timer.clock import ManualClock
 from odradek.timer.worker import Worker
+from tests.support.polling import TIMEOUT_S
 
 
 def departure_with_timer(monkeypatch):
@@ -32,3 +35,23 @@ def test_a_slow_stop_is_recorded_before_the_broker_leaves_and_not_again(monkeypa
     departure.record()
     departure.leave()
     assert calls == ["record", "leave"]
+
+
+def test_the_stop_goes_on_to_close_the_logs_while_leaving_waits_for_zookeeper():
+    calls, is_leaving, over = [], threading.Event(), threading.Event()
+
+    def leave():
+        is_leaving.set()
+        over.wait(TIMEOUT_S)
+        calls.append("left")
+
+    departure = Departure(lambda: calls.append("record"), leave, ManualClock())
+    timer = threading.Thread(target=departure.leave)
+    timer.start()
+    assert is_leaving.wait(TIMEOUT_S)
+    departure.record()
+    assert calls == ["record"]
+    over.set()
+    departure.leave()
+    assert calls == ["record", "left"]
+    timer.join()
