@@ -96,6 +96,7 @@ class Directory:
         self.readers: set[int] = set()
         """The threads that are doing a `read`. Lock-free: each adds and discards itself."""
         self._watch = watch
+        self._hurried: set[Work] = set()  # lock-free: single operations, and the work may be repeated
         self._late_total = 0
         self._late_awaited = 0
         self._control_thread: int | None = None
@@ -106,6 +107,7 @@ class Directory:
     def _make_queues(self, name: str, workers: Workers | None) -> None:
         self._control = ThreadExecutor(f"{name}-control")
         self._background = ThreadExecutor(f"{name}-background")
+        self._urgent = ThreadExecutor(f"{name}-urgent")
         self._deferred = ThreadExecutor(f"{name}-deferred")
         self._reads = ThreadExecutor(f"{name}-reader", READERS, workers)
 
@@ -117,7 +119,7 @@ class Directory:
     def drain(self) -> None:
         """Let its threads finish what is queued."""
         self._has_threads = False
-        for queue in (self._reads, self._control, self._deferred, self._background):
+        for queue in (self._reads, self._control, self._deferred, self._urgent, self._background):
             queue.shutdown(_DRAIN_MS)
 
     # ---- state
@@ -158,6 +160,18 @@ class Directory:
             self._background.submit(work)
         else:
             work()
+
+    def hurry(self, work: Work) -> None:
+        """Have work done that a follower needs, apart from the background work. The follower may ask again."""
+        if work not in self._hurried:
+            self._hurried.add(work)
+            self._urgent.submit(partial(self._do_hurried, work))
+
+    def _do_hurried(self, work: Work) -> None:
+        try:
+            work()
+        finally:
+            self._hurried.discard(work)
 
     def is_reader(self) -> bool:
         """Whether the calling thread may wait for a read of this directory."""

@@ -100,6 +100,7 @@ def can_follow(partition: Partition, *, has_records: bool) -> bool:
     if log is not None and has_records and log.metadata_dirty:  # the first append waits for the sync of the topic id
         disks = log.env.disks
         if disks[log.parent_dir].state.slow_ms or not disks.is_free(log.files_lock):
+            disks[log.parent_dir].hurry(log.maybe_flush_metadata_file)
             return False
     return is_free(partition)
 

@@ -228,3 +228,17 @@ def test_a_directory_that_is_blocked_for_a_moment_is_still_described(broker):
             assert broker.home.state.is_blocked
             broker.disks.clock = SimpleNamespace(monotonic_ms=lambda: 0, wait=SystemClock().wait)  # it stays patient
             assert _space(broker.disks, broker.home.path).error_code == error
+
+
+def test_the_topic_id_that_a_follower_needs_is_not_synced_behind_slow_background_work(broker):
+    broker.lead([1, 2])
+    partition, log, over = broker.partition, broker.partition.log, threading.Event()
+    log.metadata_dirty = True
+    with hanging(broker.home):
+        check(broker.disks, 300)
+        broker.home.run(over.wait)
+        broker.home.run(log.maybe_flush_metadata_file)
+        try:
+            eventually(lambda: can_follow(partition, has_records=True))
+        finally:
+            over.set()
