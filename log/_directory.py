@@ -129,6 +129,11 @@ class Directory:
         """Whether work that has a choice may begin here."""
         return not (self.late_attempts or self.state.is_blocked or self.state.is_stalled)
 
+    @property
+    def hangs(self) -> bool:
+        """One that is blocked for moments is only slow."""
+        return self.late_attempts > 0 or (not self.responds and self.state.slow_ms >= HUNG_MS)
+
     def refuses(self, key: Hashable) -> bool:
         """Whether requests must stay away from it: the directory is blocked, has failed, or owes it an attempt."""
         return self.state.is_blocked or key in self.late_keys or (self.state.has_failed and self.late_attempts > 0)

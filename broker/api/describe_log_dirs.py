@@ -17,7 +17,6 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.log._directory import HUNG_MS
 from odradek.log._disk import watched
 from odradek.log._watch import DiskWatch
 from odradek.log.management._set_aside import remove_set_aside, set_aside_sizes
@@ -121,12 +120,10 @@ def _add_damage(response: DescribeLogDirsResponse, logs: LogManager) -> None:
 
 
 def _space(disks: DiskWatch, path: str) -> DescribeLogDirsResult:
-    """A directory that hangs has REQUEST_TIMED_OUT. One that is blocked for moments is only slow."""
+    """A directory that hangs has REQUEST_TIMED_OUT."""
     found: list[os.statvfs_result] = []
-    directory = disks[path]
-    hangs = not directory.responds and (directory.late_attempts or directory.state.slow_ms >= HUNG_MS)
     try:
-        if hangs or not directory.attempt(lambda: found.append(watched(os.statvfs, path))):
+        if disks[path].hangs or not disks[path].attempt(lambda: found.append(watched(os.statvfs, path))):
             return _failed(path, ErrorCode.REQUEST_TIMED_OUT)
     except OSError:
         return _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)
