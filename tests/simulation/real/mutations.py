@@ -327,6 +327,7 @@ IN_WHOLE_BROKERS = {
     "elections_do_not_raise_the_leader_epoch": Invariant.LEADER_EPOCH,
     "reassignment_does_not_wait_for_the_isr": Invariant.REASSIGNMENT,
     "dead_replicas_stay_in_the_isr": Invariant.ISR_DEPARTURE,
+    "a_follower_takes_the_high_watermark_for_its_own": Invariant.CLEAN_ELECTION,
 }
 """Mutants of the smaller simulators that a different check catches here."""
 
