@@ -19,6 +19,7 @@ from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.future_log import Progress
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
+from odradek.log.errors import CorruptRecordError
 from odradek.log.files.names import has_room_for_future
 from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
@@ -62,7 +63,7 @@ class LogDirMover:
         self._backoff_ms = backoff_ms
         self._lock = threading.Lock()
         self._partitions: set[TopicPartition] = set()
-        self._stalled: set[TopicPartition] = set()  # with a gap that only a leader or a new record ends; for `step`
+        self._stalled: set[TopicPartition] = set()  # at damage, or at a gap that a leader or a record ends; for `step`
         self._worker = Worker(name, self.step, clock, backoff_ms=backoff_ms, workers=workers)
 
     # ---- life
@@ -110,6 +111,12 @@ class LogDirMover:
         try:
             if partition is None or self._copy(partition):
                 self.remove(tp)
+        except CorruptRecordError as error:
+            self._stalled.add(tp)
+            with self._lock:
+                if tp in self._partitions and tp not in self.failed:
+                    logger.warning("%s: the move between log directories waits for a repair: %s", tp, error)
+                    self.failed.add(tp)
         except Exception as error:
             if not self._all.is_moving(tp):
                 self.remove(tp)  # cancelled or its directory failed in the middle of the slice

@@ -17,6 +17,7 @@ from odradek.log.config import LogConfig
 from odradek.log.errors import StorageError
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.management.manager import LogManager, LogManagerSettings
+from odradek.log.partition._damage import Damage, change_damage, report_damage
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.retention import delete_old_segments
 from odradek.log.topic_partition import TopicPartition
@@ -327,6 +328,24 @@ def test_a_move_waits_at_offsets_that_a_power_failure_took(broker: Broker, is_ke
     for _ in range(4):
         mover.step()
     assert (moved, partition.log.parent_dir, contents(partition.log)) == ([TP], broker.y, expected)
+
+
+def test_a_move_waits_at_damage_and_goes_on_after_the_repair(broker, caplog):
+    partition, moved = broker.lead(), []
+    for number in range(3):
+        append(partition, b"%d" % number)
+    expected = contents(partition.log)
+    report_damage(partition.log, Damage(0, 1, 1, "a test"))
+    broker.begin(partition)
+    quota = SimpleNamespace(is_exceeded=lambda: False, record=lambda size: None)
+    mover = LogDirMover("mover", {TP: partition}, broker.log_manager, moved.append, quota, broker.clock, 1_000)
+    mover._partitions.add(TP)
+    assert [mover.step() for _ in range(7)].count(1_000) >= 2
+    assert (moved, mover.failed, caplog.text.count("move between log directories")) == ([], {TP}, 1)
+    change_damage(partition.log, lambda _: [])
+    for _ in range(4):
+        mover.step()
+    assert (moved, mover.failed, contents(partition.log)) == ([TP], set(), expected)
 
 
 def test_given_up(broker: Broker) -> None:
