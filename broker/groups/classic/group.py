@@ -309,7 +309,7 @@ class ClassicGroup(GroupBase):
         if self._state is GroupState.EMPTY:
             return bool(protocol_type) and bool(names)
         return self.protocol_type == protocol_type and any(
-            self._supported.get(name) == len(self.members) for name in names
+            self._supported.get(name, 0) == len(self.members) for name in names
         )
 
     def select_protocol(self) -> str:

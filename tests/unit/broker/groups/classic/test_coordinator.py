@@ -149,3 +149,14 @@ def test_an_id_that_finds_the_group_full_does_not_delay_the_next_rebalance():
     (leader,) = coordinator.stable()
     assert coordinator.join(late).value.error is E.GROUP_MAX_SIZE_REACHED
     assert coordinator.join(leader.member_id).value.generation_id == 2
+
+
+def test_a_member_that_has_got_its_id_joins_although_the_last_other_has_left(coordinator: Coordinator) -> None:
+    first, second = coordinator.stable(2)
+    coordinator.leave(LeavingMember(first.member_id))
+    pending = coordinator.join(require_known_member_id=True).value
+    coordinator.leave(LeavingMember(second.member_id))
+    assert coordinator.state() == "PreparingRebalance"
+    joined = coordinator.join(pending.member_id, require_known_member_id=True)
+    coordinator.advance(1)
+    assert (joined.value.error, joined.value.leader_id) == (E.NONE, pending.member_id)
