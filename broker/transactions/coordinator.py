@@ -311,8 +311,10 @@ class TransactionCoordinator:
         self, transactional_id: str, producer: ExpectedProducer, commit: bool, respond: OnError
     ) -> None:
         """Decide the transaction; answered once the decision is replicated, the markers follow."""
+        repeated: TransactionMetadata | None = None
 
         def prepare(metadata: TransactionMetadata) -> Transition | None:
+            nonlocal repeated
             _check_producer(metadata, producer)
             if metadata.pending_state is not None:
                 raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
@@ -321,9 +323,16 @@ class TransactionCoordinator:
             answer = _END_OF_CLOSED[metadata.state, commit]
             if answer is not ErrorCode.NONE:
                 raise ApiError(answer)
+            repeated = metadata
             return None
 
-        self._change(transactional_id, prepare, self._store_decision, respond)
+        def decided(error: ErrorCode) -> None:
+            if repeated is None:
+                respond(error)
+            else:  # a later transaction has the same epoch, and a deposed coordinator knows nothing of it
+                self.store.confirm(transactional_id, repeated.timeout_ms, respond)
+
+        self._change(transactional_id, prepare, self._store_decision, decided)
 
     def end_transaction_with_bump(
         self, transactional_id: str, producer: ExpectedProducer, commit: bool, respond: Callable[[InitResult], None]

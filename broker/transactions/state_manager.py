@@ -233,6 +233,11 @@ class TransactionStateManager:
         entry = (records.encode_key(transactional_id), records.encode_value(to, version))
         self._append_batch(self.partition_of(transactional_id), [entry], to.timeout_ms, stored)
 
+    def confirm(self, transactional_id: str, timeout_ms: int, on_done: Callable[[ErrorCode], None]) -> None:
+        """Prove that this broker is still the id's coordinator, by a tombstone for the id that no producer may have."""
+        partition, entry = self.partition_of(transactional_id), (records.encode_key(""), None)
+        self._append_batch(partition, [entry], timeout_ms, lambda error: on_done(told(Caller.TRANSACTION, error)))
+
     def _append_batch(
         self,
         partition: int,

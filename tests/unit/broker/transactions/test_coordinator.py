@@ -127,3 +127,18 @@ def test_timeouts_out_of_range_are_refused(cluster: Cluster, timeout_ms: int) ->
     answers: list[InitResult] = []
     cluster.coordinator.init_producer_id("tx", timeout_ms, None, answers.append)
     assert answers == [InitResult(ErrorCode.INVALID_TRANSACTION_TIMEOUT)]
+
+
+@pytest.mark.parametrize("commit", [True, False])
+def test_only_a_coordinator_that_can_write_confirms_a_repeated_end(cluster: Cluster, commit: bool) -> None:
+    """To a deposed one, the end of a later transaction looks the same."""
+    producer = cluster.begin(T0)
+    cluster.end(producer, commit=commit)
+    cluster.deliver_markers()
+    cluster.log.errors = [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    assert cluster.end(producer, commit=commit) is ErrorCode.NOT_COORDINATOR
+    assert cluster.end(producer, commit=commit) is ErrorCode.NONE
+    cluster.coordinator.shutdown()
+    cluster.restart(epoch=1)
+    assert cluster.state is (S.COMPLETE_COMMIT if commit else S.COMPLETE_ABORT)
+    assert cluster.sent == [(1, T0, commit)]
