@@ -21,6 +21,12 @@ from odradek.log._remote.intent import load_intent
 from odradek.log._remote.layout import clusters, places
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.records.record import iter_records
+from odradek.network.protocol._replica_tags import MARK, LogSummary, carried
+from odradek.network.protocol.messages.offset_for_leader_epoch import (
+    OffsetForLeaderEpochRequest,
+    OffsetForLeaderPartition,
+    OffsetForLeaderTopic,
+)
 from tests.support import release_data as data
 from tests.support.batches import iter_batches
 from tests.support.cluster import CLOCK, KAFKA4, ROOT, Cluster, running_cluster
@@ -36,6 +42,7 @@ from tests.support.releases import (
     KAFKA4_RELEASE,
     RELEASES,
     SEALED_RELEASE,
+    STOPS_RELEASE,
     TIERED_RELEASE,
     checksums,
     data_of,
@@ -186,6 +193,30 @@ def test_seals_recorded_starts_and_eligible_replicas_still_count(tmp_path, relea
         kept = read(cluster.bootstrap_servers, data.TRIMMED, start=OFFSET_BEGINNING)
         assert kept == data.ORDERS[data.TRIMMED_START :]
         eventually(lambda: shortened.exists() and shortened.read_bytes() == whole.read_bytes())
+
+
+@pytest.mark.parametrize("release", since(STOPS_RELEASE))
+def test_records_of_stops_and_of_compaction_still_count(tmp_path, release):
+    """A replica that could not show its clean stop would be in doubt, and wait for the other."""
+    directory = data_of(release, tmp_path / "data")
+    arguments = ["zookeeper", "--port=0", f"--data-dir={directory / 'zookeeper'}"]
+    with serving(ROOT, tmp_path / "log", *arguments) as zookeeper:
+        with zookeeper_client(zookeeper) as client:
+            [last] = json.loads(client.get(f"/brokers/topics/{data.TRIMMED}/partitions/0/state")[0])["isr"]
+        cluster = Cluster(["odradek"] * data.BROKERS, directory, zookeeper, data.SETTINGS)
+        broker = cluster.brokers[last]
+        broker.settings |= folder_settings(directory / "remote-store")
+        try:
+            broker.start()
+            cluster.wait_ready()
+            assert read(broker.address, data.TRIMMED, start=OFFSET_BEGINNING) == data.ORDERS[data.TRIMMED_START :]
+            asked = OffsetForLeaderTopic(topic="prices", partitions=[OffsetForLeaderPartition(partition=0)])
+            with cluster.client() as client:
+                answer = client.call_broker(last, OffsetForLeaderEpochRequest(topics=[asked], unknown_tags=MARK))
+        finally:
+            cluster.kill()
+    summary = carried(answer.topics[0].partitions[0], LogSummary)
+    assert summary.unknown_below == 0 < summary.settled_below
 
 
 @pytest.mark.parametrize("release", since(SEALED_RELEASE))

@@ -27,7 +27,9 @@ KAFKA4_RELEASE = "ebe500a"
 TIERED_RELEASE = "a8363a9"
 # The first with seals, recorded log starts, eligible replicas, intents in the store, and table contracts.
 SEALED_RELEASE = "3dfb127"
-RELEASES = [JAVA_RELEASE, EMBEDDED_RELEASE, KAFKA4_RELEASE, TIERED_RELEASE, SEALED_RELEASE]
+# The first with records of compaction, of clean stops and of restores, and with the header `odradek.timestamp`.
+STOPS_RELEASE = "88e100b"
+RELEASES = [JAVA_RELEASE, EMBEDDED_RELEASE, KAFKA4_RELEASE, TIERED_RELEASE, SEALED_RELEASE, STOPS_RELEASE]
 FIXTURES = GOLDEN / "releases"
 
 

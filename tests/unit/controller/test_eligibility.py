@@ -162,6 +162,12 @@ def test_no_replica_of_a_restored_isr_becomes_eligible():
     assert decode_eligibility(encode_eligibility(restored), restored).is_restored
 
 
+def test_a_restore_that_release_0_5_has_recorded_is_read():
+    stored = b'{"version":1,"leader_epoch":1004,"partition_epoch":7,"eligible":[],"unclean_epoch":-1,"restored":true}'
+    voided = replace(state(-1, (1, 2)), leader_epoch=1004, partition_epoch=7)
+    assert decode_eligibility(stored, voided) == _Eligibility(is_stored=True, is_restored=True)
+
+
 def history(rng):
     """Logs as lists of leader epochs, after commits, elections and ISR changes; and the committed records."""
     logs, now, committed = {each: [] for each in REPLICAS}, state(1, REPLICAS), []
