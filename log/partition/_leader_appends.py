@@ -368,8 +368,6 @@ def _check_producer(
                 duplicate = entry.find_duplicate(batch)
             if duplicate is not None:
                 return duplicate
-        elif not batch.is_transactional:  # a transaction fails as a whole if a batch is overtaken
-            producers.check_first_batch(batch)
         # A late write is rejected below, for its epoch.
         is_late = entry is not None and entry.has_ended(batch.producer_epoch)
         if batch.is_transactional and not is_late and not producers.is_verified(batch, run.guards.get(sender)):

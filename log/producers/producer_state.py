@@ -20,7 +20,6 @@ from odradek.log.errors import CorruptSnapshotError, LogError
 from odradek.log.files.handles import rename_if_exists, unlink_if_exists
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.spare_descriptors import _opened
-from odradek.log.producers._first_batches import FirstBatches
 from odradek.log.producers.producer_entry import (
     BatchMetadata,
     CompletedTxn,
@@ -109,7 +108,6 @@ class ProducerStateManager:
     __slots__ = (
         "_clock",
         "_entries",
-        "_first_batches",
         "_last_snapshot_offset",
         "_snapshots",
         "_unstable",
@@ -135,9 +133,8 @@ class ProducerStateManager:
         self._clock = clock
         self._last_snapshot_offset = 0
         self._entries: dict[int, ProducerStateEntry] = {}
-        # Made when there is the first of them: thousands of logs never have any.
+        # Both made when there is the first of them: thousands of logs never have any.
         self._unstable: UnstableTransactions | None = None
-        self._first_batches: FirstBatches | None = None
         self._verifications: dict[int, VerificationState] | None = None
         self._snapshots = list_snapshots(directory) if watched(os.path.isdir, directory) else []
         self.is_durable = False
@@ -209,13 +206,7 @@ class ProducerStateManager:
     # ---- appending
 
     def check_first_batch(self, batch: RecordBatch) -> None:
-        """For a client's batch of an unknown producer, with its offset. Raises `EarlierBatchExpectedError`."""
-        is_log_new, sequence = batch.base_offset == 0, batch.base_sequence
-        if self._first_batches is None and is_log_new and sequence:
-            self._first_batches = FirstBatches()
-        if self._first_batches is not None:
-            now_ms = self._clock.monotonic_ms()
-            self._first_batches.check(batch.producer_id, batch.producer_epoch, sequence, now_ms, is_log_new=is_log_new)
+        """A released name that refuses nothing: as in Kafka, an unknown producer may begin with any sequence."""
 
     def continued_entry(
         self, producer_id: int, epoch: int, sequence: int, is_transactional: bool = False

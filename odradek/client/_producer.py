@@ -17,7 +17,6 @@ from odradek.client._outgoing import Batch
 from odradek.client._routing import Channel, Failure, is_retriable, leader_of
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
-from odradek.log.producers._first_batches import REPEAT_MS
 from odradek.log.records.batch import increment_sequence
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
@@ -33,7 +32,6 @@ if TYPE_CHECKING:
 
 _STORED = (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER)
 _TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
-_RECREATED_MS = 2 * REPEAT_MS
 _STATE_LOST = (
     ErrorCode.UNKNOWN_PRODUCER_ID,
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -76,8 +74,6 @@ class _Waiting:
     unanswered: int = 0
     """The attempts that may have stored the batch."""
     failure: Failure | None = None
-    refused_ms: int | None = None
-    """When it first got NOT_ENOUGH_REPLICAS."""
 
 
 class _Request(NamedTuple):
@@ -344,14 +340,7 @@ class Producer:
             self._queues.setdefault(partition, deque()).appendleft(waiting)
         else:
             is_final = code is ErrorCode.NOT_ENOUGH_REPLICAS and self.settings.fails_fast
-            self._retry({partition: waiting}, error, is_final=is_final and self._stays_refused(waiting))
-
-    def _stays_refused(self, waiting: _Waiting) -> bool:
-        """A topic that was created again refuses a later sequence with the same error, but only briefly."""
-        now = self._clock.monotonic_ms()
-        if waiting.refused_ms is None:
-            waiting.refused_ms = now
-        return waiting.stamp is None or waiting.stamp[2] <= 0 or now - waiting.refused_ms >= _RECREATED_MS
+            self._retry({partition: waiting}, error, is_final=is_final)
 
     def _retry(self, batches: dict[TopicPartition, _Waiting], failure: Failure, *, is_final: bool = False) -> None:
         self._must_back_off = True

@@ -34,9 +34,9 @@ def dev():
 
 
 @contextmanager
-def java(bootstrap, topic):
+def java(bootstrap, topic, in_flight):
     source = str(Path(__file__).with_name("java") / "Sender.java")
-    command = kafka.java_command(kafka.require(), source, bootstrap, topic, tool=True)
+    command = kafka.java_command(kafka.require(), source, bootstrap, topic, str(in_flight), tool=True)
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
 
         def send(values):
@@ -47,9 +47,10 @@ def java(bootstrap, topic):
 
 
 @contextmanager
-def librdkafka(bootstrap, topic):
+def librdkafka(bootstrap, topic, in_flight):
     settings = {"enable.idempotence": True, "batch.num.messages": 1, "message.timeout.ms": 30_000}
-    producer, errors = confluent_kafka.Producer({"bootstrap.servers": bootstrap, **settings}), []
+    settings |= {"bootstrap.servers": bootstrap, "max.in.flight": in_flight}
+    producer, errors = confluent_kafka.Producer(settings), []
 
     def send(values):
         for value in values:
@@ -60,13 +61,14 @@ def librdkafka(bootstrap, topic):
 
 
 @contextmanager
-def kafkapython(bootstrap, topic):
-    with closing(kafka_python.KafkaProducer(bootstrap_servers=bootstrap, enable_idempotence=True, batch_size=1)) as it:
+def kafkapython(bootstrap, topic, in_flight):
+    settings = {"enable_idempotence": True, "batch_size": 1, "max_in_flight_requests_per_connection": in_flight}
+    with closing(kafka_python.KafkaProducer(bootstrap_servers=bootstrap, **settings)) as it:
         yield lambda values: [each.get(60) for each in [it.send(topic, value) for value in values]]
 
 
 @contextmanager
-def aio(bootstrap, topic):
+def aio(bootstrap, topic, _):
     async def start():
         producer = aiokafka.AIOKafkaProducer(bootstrap_servers=bootstrap, enable_idempotence=True)
         await producer.start()
@@ -84,7 +86,7 @@ def aio(bootstrap, topic):
 
 
 @contextmanager
-def ours(bootstrap, topic):
+def ours(bootstrap, topic, _):
     with (
         closing(ClusterClient(bootstrap, "test", CLOCK)) as client,
         closing(Producer(client, CLOCK, ProducerSettings())) as producer,
@@ -105,19 +107,20 @@ def stored(dev, topic):
 
 
 @every_client
-def test_a_first_batch_that_fails_once_is_not_overtaken(dev, client):
+def test_with_one_request_in_flight_a_first_batch_that_fails_once_is_not_overtaken(dev, client):
+    """The manual's remedy for KAFKA-15591."""
     topic = create(dev, wire.fresh_name())
     failing = dev.inject("Produce", error="NOT_LEADER_OR_FOLLOWER", delay=0.5, topic=topic)
-    with failing, client(dev.bootstrap_servers, topic) as send:
+    with failing, client(dev.bootstrap_servers, topic, 1) as send:
         send(BEFORE)
     assert stored(dev, topic) == BEFORE
 
 
 @every_client
-@pytest.mark.parametrize("fails_once", [False, True])
-def test_a_running_producer_survives_the_recreation_of_its_topic(dev, client, fails_once):
+@pytest.mark.parametrize(("in_flight", "fails_once"), [(5, False), (1, True)])
+def test_a_running_producer_survives_the_recreation_of_its_topic(dev, client, in_flight, fails_once):
     topic = create(dev, wire.fresh_name())
-    with client(dev.bootstrap_servers, topic) as send:
+    with client(dev.bootstrap_servers, topic, in_flight) as send:
         send(BEFORE)
         assert run("topics", "delete", topic, "-b", dev.bootstrap_servers).code == 0
         create(dev, topic)

@@ -24,7 +24,6 @@ from odradek.network.protocol.messages.metadata import MetadataRequest, Metadata
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.support import wire
 from tests.support.cluster import Broker, Cluster
-from tests.support.polling import eventually
 
 EARLIEST, LATEST, MAX_TIMESTAMP = -2, -1, -3
 
@@ -411,13 +410,21 @@ def test_only_the_last_five_batches_are_known_as_duplicates(broker: Broker, topi
 
 
 def test_an_unknown_producer_starts_where_it_wants_in_an_empty_partition(broker: Broker, topic: str) -> None:
-    """Odradek first gives it the chance to send an earlier batch: a listed difference."""
     number, epoch = producer_id(broker)
     data = wire.batch([b"v"], producer_id=number, producer_epoch=epoch, base_sequence=11)
-    first = ErrorCode.NONE if broker.kind == "kafka" else ErrorCode.NOT_ENOUGH_REPLICAS
-    assert wire.produce(broker, topic, data).error_code == first
-    eventually(lambda: wire.produce(broker, topic, data).error_code == 0)
-    assert wire.list_offset(broker, topic, LATEST).offset == 1
+    assert wire.produce(broker, topic, data).error_code == 0
+
+
+def test_a_rejected_first_batch_does_not_hold_up_the_next(broker: Broker, topic: str) -> None:
+    """The producer may have given it up. If not, it has been overtaken (KAFKA-15591)."""
+    number, epoch = producer_id(broker)
+
+    def send(sequence: int, acks: int = -1) -> ErrorCode:
+        data = wire.batch([b"v"], producer_id=number, producer_epoch=epoch, base_sequence=sequence)
+        return ErrorCode.of(wire.produce(broker, topic, data, acks=acks).error_code)
+
+    assert send(0, acks=2) is ErrorCode.INVALID_REQUIRED_ACKS
+    assert [send(1), send(0), send(2)] == [ErrorCode.NONE, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.NONE]
 
 
 # Many at once

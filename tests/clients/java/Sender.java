@@ -8,12 +8,13 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
  * Sends the words of each input line in a batch each, and prints "sent" when all are acknowledged. Arguments: bootstrap
- * servers and topic.
+ * servers, topic and requests in flight.
  */
 public class Sender {
     public static void main(String[] arguments) throws Exception {
         Map<String, Object> config = Map.of("bootstrap.servers", arguments[0], "batch.size", 0, "linger.ms", 0,
-            "request.timeout.ms", 20_000, "delivery.timeout.ms", 30_000);
+            "request.timeout.ms", 20_000, "delivery.timeout.ms", 30_000,
+            "max.in.flight.requests.per.connection", arguments[2]);
         try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
             for (var lines = new Scanner(System.in); lines.hasNextLine(); System.out.println("sent")) {
                 var results = new ArrayList<Future<?>>();

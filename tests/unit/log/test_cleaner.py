@@ -28,7 +28,6 @@ from odradek.timer.clock import ManualClock
 from tests.support.batches import build_batch, iter_batches
 from tests.unit.log.golden import LOGS
 from tests.unit.log.harness import TP, Harness, contents
-from tests.unit.log.test_first_batches import announce
 
 COMPACT = LogConfig(
     segment_bytes=400,
@@ -212,7 +211,6 @@ def test_aborted_data_goes_and_its_marker_two_passes_later(harness: Harness) -> 
 
 def test_the_last_batch_of_a_producer_stays_empty(harness: Harness) -> None:
     log = _open(harness)
-    announce(harness, log, 7, 5)
     now = harness.clock.wall_ms()
     _put(log, (b"k", b"1"), timestamp=now, producer_id=7, producer_epoch=0, base_sequence=5)
     _put(log, (b"k", b"2"))

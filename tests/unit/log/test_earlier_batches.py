@@ -17,7 +17,6 @@ from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from tests.unit.log.harness import Harness, append, batch, segment_bases
-from tests.unit.log.test_first_batches import announce
 
 
 @pytest.fixture
@@ -161,7 +160,6 @@ def test_a_producer_that_began_anew_does_not_find_what_was_before(harness: Harne
 
 def test_sequences_that_begin_again_after_the_largest(harness: Harness) -> None:
     log = harness.open()
-    announce(harness, log, 7, MAX_INT32 - 1)
     for sequence in (MAX_INT32 - 1, MAX_INT32, 0, 1):
         produce(log, sequence)
     log = restarted(harness, log)

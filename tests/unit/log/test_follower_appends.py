@@ -27,7 +27,7 @@ def write(leader, random, positions, leader_epoch):
     """Producers 0 and 1 are idempotent, 2 and 3 transactional; their sequences wrap around."""
     producer, timestamp = random.randrange(-1, 4), T0 + random.randrange(1000)
     values = [b"v" * random.randrange(80)] * random.choice((1, 1, 3))
-    if producer < 0 or not leader.log_end_offset:  # an empty log expects sequence 0
+    if producer < 0:
         appends.append_as_leader(leader, batch(*values, timestamp=timestamp), leader_epoch)
         return
     epoch, sequence = positions.get(producer, (0, MAX_INT32 - 20))
