@@ -311,10 +311,8 @@ class TransactionCoordinator:
         self, transactional_id: str, producer: ExpectedProducer, commit: bool, respond: OnError
     ) -> None:
         """Decide the transaction; answered once the decision is replicated, the markers follow."""
-        repeated: TransactionMetadata | None = None
 
         def prepare(metadata: TransactionMetadata) -> Transition | None:
-            nonlocal repeated
             _check_producer(metadata, producer)
             if metadata.pending_state is not None:
                 raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
@@ -323,16 +321,9 @@ class TransactionCoordinator:
             answer = _END_OF_CLOSED[metadata.state, commit]
             if answer is not ErrorCode.NONE:
                 raise ApiError(answer)
-            repeated = metadata
             return None
 
-        def decided(error: ErrorCode) -> None:
-            if repeated is None:
-                respond(error)
-            else:  # a later transaction has the same epoch, and a deposed coordinator knows nothing of it
-                self.store.confirm(transactional_id, repeated.timeout_ms, respond)
-
-        self._change(transactional_id, prepare, self._store_decision, decided)
+        self._end(transactional_id, prepare, respond)
 
     def end_transaction_with_bump(
         self, transactional_id: str, producer: ExpectedProducer, commit: bool, respond: Callable[[InitResult], None]
@@ -358,7 +349,28 @@ class TransactionCoordinator:
         def decided(error: ErrorCode) -> None:
             respond(following if error is ErrorCode.NONE else InitResult(error))
 
-        self._change(transactional_id, prepare, self._store_decision, decided)
+        self._end(transactional_id, prepare, decided)
+
+    def _end(
+        self, transactional_id: str, prepare: Callable[[TransactionMetadata], Transition | None], respond: OnError
+    ) -> None:
+        """Give a final response only after a replicated write, also if there is no decision to store.
+
+        A deposed coordinator has missed the producer's later transactions. From its memory, it would report success
+        for one that is still open, or end a healthy producer with a fatal error.
+        """
+
+        def store(metadata: TransactionMetadata, epoch: int, to: Transition, _: OnError) -> None:
+            self._store_decision(metadata, epoch, to, respond)
+
+        def without_decision(error: ErrorCode) -> None:
+            if error in _FINAL:
+                timeout_ms = self._config.request_timeout_ms
+                self.store.confirm(transactional_id, timeout_ms, lambda failure: respond(failure or error))
+            else:
+                respond(error)
+
+        self._change(transactional_id, prepare, store, without_decision)
 
     def _prepare_end_with_bump(self, metadata: TransactionMetadata, commit: bool) -> Transition:
         """Raises ApiError if a new producer id is needed and none is at hand; nothing is pending then."""
@@ -465,6 +477,10 @@ _END_OF_CLOSED = {
     (_S.EMPTY, True): ErrorCode.INVALID_TXN_STATE,
     (_S.EMPTY, False): ErrorCode.INVALID_TXN_STATE,
 }
+# The responses to EndTxn that depend on the id's state, and after which a client does not ask again.
+_FINAL = frozenset(
+    {ErrorCode.NONE, ErrorCode.INVALID_TXN_STATE, ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_ID_MAPPING}
+)
 # EndTxn in transaction version 2: the (state, commit) that are accepted with the current epoch, and with the last one.
 _NEW_ENDS = frozenset({(_S.ONGOING, True), (_S.ONGOING, False), *((state, False) for state in MAY_EXPIRE)})
 _RETRIED_ENDS = frozenset({(_S.COMPLETE_COMMIT, True), (_S.COMPLETE_ABORT, False)})

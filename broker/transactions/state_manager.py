@@ -235,8 +235,15 @@ class TransactionStateManager:
 
     def confirm(self, transactional_id: str, timeout_ms: int, on_done: Callable[[ErrorCode], None]) -> None:
         """Prove that this broker is still the id's coordinator, by a tombstone for the id that no producer may have."""
-        partition, entry = self.partition_of(transactional_id), (records.encode_key(""), None)
-        self._append_batch(partition, [entry], timeout_ms, lambda error: on_done(told(Caller.TRANSACTION, error)))
+        partition = self.partition_of(transactional_id)
+        owned = self._ownership.get(partition)
+
+        def stored(error: ErrorCode) -> None:
+            # After another election, the write says nothing about the ids that were loaded before.
+            is_same_load = owned is not None and self._ownership.get(partition) is owned
+            on_done(told(Caller.TRANSACTION, error) if is_same_load else ErrorCode.NOT_COORDINATOR)
+
+        self._append_batch(partition, [(records.encode_key(""), None)], timeout_ms, stored)
 
     def _append_batch(
         self,

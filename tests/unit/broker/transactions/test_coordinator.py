@@ -2,6 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -142,3 +143,75 @@ def test_only_a_coordinator_that_can_write_confirms_a_repeated_end(cluster: Clus
     cluster.restart(epoch=1)
     assert cluster.state is (S.COMPLETE_COMMIT if commit else S.COMPLETE_ABORT)
     assert cluster.sent == [(1, T0, commit)]
+
+
+def end_later(cluster, producer, commit, has_bump=False):
+    """The list that gets the response's error."""
+    errors = []
+    if has_bump:
+        cluster.coordinator.end_transaction_with_bump("tx", producer, commit, lambda it: errors.append(it.error))
+    else:
+        cluster.coordinator.end_transaction("tx", producer, commit, errors.append)
+    return errors
+
+
+def completed(cluster, commit):
+    producer = cluster.begin(T0)
+    assert cluster.end(producer, commit=commit) is ErrorCode.NONE
+    cluster.deliver_markers()
+    return producer
+
+
+def initialized(cluster):
+    started = cluster.init()
+    return ExpectedProducer(started.producer_id, started.producer_epoch)
+
+
+def next_epoch(cluster):
+    return replace(completed(cluster, commit=True), producer_epoch=1)
+
+
+@pytest.mark.parametrize(
+    ("known", "commit", "has_bump", "error"),
+    [
+        (partial(completed, commit=True), False, False, ErrorCode.INVALID_TXN_STATE),
+        (partial(completed, commit=False), True, False, ErrorCode.INVALID_TXN_STATE),
+        (initialized, True, False, ErrorCode.INVALID_TXN_STATE),
+        (initialized, False, False, ErrorCode.INVALID_TXN_STATE),
+        (initialized, True, True, ErrorCode.INVALID_TXN_STATE),
+        (next_epoch, True, False, ErrorCode.PRODUCER_FENCED),
+        (next_epoch, True, True, ErrorCode.PRODUCER_FENCED),
+        (lambda _: ExpectedProducer(7, 0), True, False, ErrorCode.INVALID_PRODUCER_ID_MAPPING),
+        (lambda _: ExpectedProducer(7, 0), True, True, ErrorCode.INVALID_PRODUCER_ID_MAPPING),
+    ],
+)
+def test_only_a_coordinator_that_can_write_rejects_an_end_for_good(known, commit, has_bump, error):
+    """Each request is valid if a successor has served the producer meanwhile."""
+    cluster = Cluster(has_kafka4=has_bump)
+    producer = known(cluster)
+    states = cluster.stored_states()
+    cluster.log.errors = [ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.REQUEST_TIMED_OUT]
+    for expected in (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, error):
+        assert end_later(cluster, producer, commit, has_bump) == [expected]
+    assert cluster.stored_states() == states
+
+
+@pytest.mark.parametrize("is_elected_again", [False, True])
+def test_a_write_confirms_nothing_that_an_earlier_load_has_found(cluster, is_elected_again):
+    producer = completed(cluster, commit=True)
+    cluster.log.hold()
+    errors = end_later(cluster, producer, commit=True)
+    cluster.coordinator.on_resignation(0, 1)
+    if is_elected_again:
+        cluster.coordinator.on_election(0, 2)
+        cluster.advance(1)
+    assert errors == []
+    cluster.log.acknowledge()
+    assert errors == [ErrorCode.NOT_COORDINATOR]
+
+
+def test_a_first_end_and_one_that_must_wait_write_no_confirmation(cluster):
+    producer = cluster.begin(T0)
+    assert [cluster.end(producer, commit=True) for _ in range(2)] == [ErrorCode.NONE, ErrorCode.CONCURRENT_TRANSACTIONS]
+    cluster.deliver_markers()
+    assert len(cluster.log.entries()) == len(cluster.stored_states()) == 4
