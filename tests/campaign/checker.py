@@ -64,6 +64,10 @@ class History:
     transfers: dict[int, Outcome] = field(default_factory=dict)
     legs: list[tuple[int, int]] = field(default_factory=list)
     """Of the bank, as a reader of committed records saw them in the end: transfer and amount."""
+    written: set[int] = field(default_factory=set)
+    """The transfers of which librdkafka has had a record acknowledged."""
+    invalid_ends: list[int] = field(default_factory=list)
+    """Those whose commit or abort ended librdkafka's producer with INVALID_TXN_STATE."""
 
 
 def check(history: History, final: Mapping[Place, Sequence[Found]]) -> list[str]:
@@ -76,6 +80,7 @@ def check(history: History, final: Mapping[Place, Sequence[Found]]) -> list[str]
         *_undelivered(history, final),
         *_gone_back(history),
         *_half_transfers(history),
+        *_refused_ends(history),
     ]
 
 
@@ -174,4 +179,13 @@ def _half_transfers(history: History) -> list[str]:
             problems.append(f"half a transfer, {transfer}, is seen as {amounts}")
     return problems + [
         f"a transfer that nobody made, {transfer}, is seen as {amounts}" for transfer, amounts in legs.items()
+    ]
+
+
+def _refused_ends(history: History) -> list[str]:
+    """librdkafka also aborts a transaction that the coordinator has never opened; Kafka rejects that, too."""
+    return [
+        f"an open transfer, {transfer}, could not be ended: INVALID_TXN_STATE"
+        for transfer in history.invalid_ends
+        if transfer in history.written
     ]

@@ -24,6 +24,8 @@ def sound() -> tuple[History, Final]:
         starts=[Position(5, PLACE, 0), Position(15, PLACE, 2), Position(30, PLACE, 4), Position(39, PLACE, 4)],
         transfers={1: "committed", 2: "aborted", 3: "unknown", 4: "unknown"},
         legs=[(1, -5), (3, -7), (1, 5), (3, 7)],
+        written={1, 3},
+        invalid_ends=[4],
     )
     found = [*(Found(number, "a", number) for number in range(4)), Found(4, "b", 0), Found(5, "b", 0)]
     return history, {PLACE: found}
@@ -92,6 +94,10 @@ def make_up(history: History, final: Final) -> None:
     history.legs += [(9, -1), (9, 1)]
 
 
+def refuse_end(history: History, final: Final) -> None:
+    history.invalid_ends.append(3)
+
+
 PLANTED: dict[Callable[[History, Final], None], str] = {
     lose: "lost",
     move: "moved",
@@ -106,6 +112,7 @@ PLANTED: dict[Callable[[History, Final], None], str] = {
     show_aborted: "an aborted transfer",
     halve_unknown: "half a transfer",
     make_up: "a transfer that nobody made",
+    refuse_end: "an open transfer",
 }
 
 

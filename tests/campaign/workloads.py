@@ -9,13 +9,13 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from tests.campaign import java_client
 from tests.campaign.asyncio_load import AsyncioLoad
-from tests.campaign.checker import Acknowledged, Found, History, Outcome, Place, Position
+from tests.campaign.checker import Acknowledged, Found, History, Place, Position
 from tests.campaign.java_client import JavaClient
 from tests.clients.group_harness import MemberProcess
 from tests.support.batches import iter_batches
@@ -47,10 +47,11 @@ Writer = IdempotentLoad | PlainLoad | AsyncioLoad | JavaClient
 class Bank(threading.Thread):
     """Transfers of two records in one transaction, one in ten given up on purpose."""
 
-    def __init__(self, bootstrap: str, transfers: dict[int, Outcome], seed: int) -> None:
+    def __init__(self, bootstrap: str, history: History, seed: int) -> None:
         super().__init__(name="bank", daemon=True)
         self._address = bootstrap
-        self._transfers = transfers
+        self._history = history
+        self._transfers = history.transfers
         self._rng = random.Random(seed)
         self._stop_asked = threading.Event()
         self.restarts = 0
@@ -64,7 +65,9 @@ class Bank(threading.Thread):
                     self._transfer(producer, number)
                     number += 1
                     self._stop_asked.wait(0.02)
-            except KafkaException:
+            except KafkaException as error:
+                if error.args[0].fatal() and error.args[0].code() == KafkaError.INVALID_TXN_STATE:
+                    self._history.invalid_ends.append(number)
                 # Fenced, timed out, or fatal: the next one with this id ends what this one has left.
                 self.restarts += 1
                 number += 1
@@ -84,11 +87,15 @@ class Bank(threading.Thread):
         return producer
 
     def _transfer(self, producer: Producer, number: int) -> None:
+        def delivered(error: KafkaError | None, _: object) -> None:
+            if error is None:
+                self._history.written.add(number)
+
         amount = self._rng.randrange(1, 1000)
         self._transfers[number] = "unknown"
         producer.begin_transaction()
         for partition, leg in enumerate(self._rng.sample((amount, -amount), 2)):
-            producer.produce(BANK, b"%d %d" % (number, leg), partition=partition)
+            producer.produce(BANK, b"%d %d" % (number, leg), partition=partition, on_delivery=delivered)
         if self._rng.random() < 0.1:
             self._transfers[number] = "aborted"
             producer.abort_transaction(60)
@@ -133,7 +140,7 @@ class Workloads:
             self._java = JavaClient(at, JAVA, PARTITIONS, JAVA_BANK, GROUP, list(QUEUES), INTERVAL_S)
             self.members.append(self._java)
         self.loads: list[Writer] = [self._once, self._plain, self._asyncio, *([self._java] if self._java else [])]
-        self._bank = Bank(at, self._history.transfers, seed)
+        self._bank = Bank(at, self._history, seed)
         self._bank.start()
 
     def look(self) -> None:
@@ -164,6 +171,9 @@ class Workloads:
         for load in self.loads:
             load.finish()
         self._bank.finish()
+        self.given_up.update("bank: INVALID_TXN_STATE" for _ in self._history.invalid_ends)
+        if any(broker.kind == "kafka" for broker in self._cluster.brokers):
+            self._history.invalid_ends.clear()  # Kafka's deposed coordinators reject the end of open transactions too
         final: dict[Place, list[Found]] = {}
         for load in self.loads:
             read = read_back(self._cluster, load.topic, PARTITIONS)

@@ -69,7 +69,7 @@ class Run:
                 topic, [rng.sample(range(BROKERS), 3) for _ in range(partitions)], min_isr=2, configs=CONFIG
             )
         queue = loads.PaddedLoad(cluster.bootstrap, ONCE, PARTITIONS, INTERVAL_S, security=PRODUCER)
-        bank = Bank(cluster.bootstrap, self.history.transfers, self.seed)
+        bank = Bank(cluster.bootstrap, self.history, self.seed)
         bank.start()
         queue.wait_progress(4 * loads.SEGMENT_BYTES // 200)
         seen: dict[int, list[bytes]] = {number: [] for number in range(PARTITIONS)}
