@@ -398,11 +398,20 @@ class Partition:
         with self.lock:
             self.truncations += 1
             if not is_future:
-                self.environment.log_manager.truncate_to({self.topic_partition: offset}, salvages=salvages)
+                is_committed = salvages and self._may_have_committed(offset)
+                self.environment.log_manager.truncate_to(
+                    {self.topic_partition: offset}, salvages=salvages, is_committed=is_committed
+                )
                 self.replica.acknowledged.note_cut(offset)
             if self.future_log is not None:
                 with self._future_log_errors(is_future):
                     self.environment.log_manager.truncate_to({self.topic_partition: offset}, is_future=True)
+
+    def _may_have_committed(self, offset: int) -> bool:
+        """Whether producers may rely on the records from `offset` on, although they are above the high watermark."""
+        epoch = None if self.log is None else self.log.leader_epoch_cache.epoch_at(offset)
+        is_unclean = self.replica.state.guidance.unclean_epoch > (epoch or 0)
+        return is_unclean or offset < self.replica.acknowledged.exposed_end
 
     def truncate_fully_and_start_at(self, offset: int, *, is_future: bool = False, salvages: bool = False) -> None:
         """Empty the log, and with it a future log; or only the future log."""

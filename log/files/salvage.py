@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import itertools
 import logging
 import os
-from pathlib import Path
 
 from odradek.log._disk import watched
+from odradek.log.files._salvaged import salvage_file, unused_path
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import unlink_if_exists
@@ -33,8 +32,8 @@ def salvage_tail(records: FileRecords, position: int) -> None:
     _salvage_range(records, range(position, records.size))
 
 
-def _salvage_range(records: FileRecords, positions: range) -> None:
-    target = _unused_path(records.path)
+def _salvage_range(records: FileRecords, positions: range, committed: range = range(0)) -> None:
+    target = unused_path(records.path, committed)
     try:
         copy_range(records, positions.start, positions.stop, target)
     except OSError:
@@ -47,13 +46,4 @@ def _salvage_range(records: FileRecords, positions: range) -> None:
 def salvage_segment(records: FileRecords) -> None:
     """Rename a segment file that is about to be deleted; the caller syncs the directory. Raises `OSError`."""
     if records.size:
-        target = _unused_path(records.path)
-        watched(os.rename, records.path, target)
-        logger.warning("removed %s from the log and saved it as %s", records.path, target)
-
-
-def _unused_path(segment: str) -> str:
-    # A name that began with the offset would be deleted together with its segment.
-    path = Path(segment)
-    candidates = (path.with_name(f"segment-{path.stem}-{number}.salvaged") for number in itertools.count())
-    return str(next(each for each in candidates if not watched(Path.exists, each)))
+        salvage_file(records.path, range(0))

@@ -19,6 +19,7 @@ from odradek.log.errors import CorruptIndexError, CorruptRecordError, Inconsiste
 from odradek.log.files._batch_scan import intact_in
 from odradek.log.files._damage_file import Damage, read_damage
 from odradek.log.files._read_errors import PAGE_BYTES, UnreadableError
+from odradek.log.files._salvaged import SALVAGED_SUFFIX
 from odradek.log.files._seals import UNKNOWN, Seal, is_seal, lost_bases, read_seals, sync_seals, unseal, write_seal
 from odradek.log.files.checkpoint import START_CHECKPOINT, fsync_directory
 from odradek.log.files.handles import file_names, pread_fully
@@ -26,7 +27,6 @@ from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX,
 from odradek.log.files.salvage import salvage_tail
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
-from odradek.log.management._set_aside import SALVAGED_SUFFIX
 from odradek.log.partition._damage import change_damage
 from odradek.log.partition._producer_replay import open_transactions_at
 from odradek.log.partition._scrubbing import apply_check
@@ -141,7 +141,8 @@ class LoadChecks:
         """Raises `StorageError`."""
         log.damage = self._recorded
         names = file_names(self._directory)
-        log.notes.has_set_aside = log.notes.awaits_return = any(name.endswith(SALVAGED_SUFFIX) for name in names)
+        log.notes.count_set_aside([name for name in names if name.endswith(SALVAGED_SUFFIX)])
+        log.notes.awaits_return = log.notes.has_set_aside
         log.notes.has_local_front = START_CHECKPOINT not in names and log.local_log_start_offset > log.log_start_offset
         found = [each for base, damage in self._found.items() if log.local.segments.get(base) for each in damage]
         if found or self._recorded:

@@ -20,27 +20,29 @@ from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64
 from odradek.log.files._batch_scan import BatchScan, Broken
 from odradek.log.files._read_errors import read_at
+from odradek.log.files._salvaged import SALVAGED_SUFFIX, salvaged_names
 from odradek.log.files.file_records import FileRecords
-from odradek.log.files.handles import file_names, unlink_if_exists
+from odradek.log.files.handles import unlink_if_exists
 from odradek.log.management._lacking_records import batches_from
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import ATTRIBUTES_OFFSET
 
 logger = logging.getLogger("log.files.salvage")
 
-SALVAGED_SUFFIX = ".salvaged"
 _SUPERSEDED = ".superseded" + SALVAGED_SUFFIX
 
 
-def _names(directory: str) -> list[str]:
-    return sorted(name for name in file_names(directory) if name.endswith(SALVAGED_SUFFIX))
+def recount_set_aside(log: PartitionLog) -> None:
+    """After files have come or gone. An operator may also remove them by hand."""
+    with log.files_lock:
+        log.notes.count_set_aside(salvaged_names(log.directory))
 
 
 def set_aside_sizes(log: PartitionLog) -> dict[str, int]:
     """By name. A log that never had any is not listed."""
     sizes = {}
     with suppress(FileNotFoundError):  # the directory has just been renamed
-        for name in _names(log.directory) if log.notes.has_set_aside else ():
+        for name in salvaged_names(log.directory) if log.notes.has_set_aside else ():
             with suppress(FileNotFoundError):
                 sizes[name] = watched(os.stat, os.path.join(log.directory, name)).st_size
     return sizes
@@ -52,18 +54,21 @@ def remove_set_aside(log: PartitionLog, names: Collection[str], reason: str) -> 
         for name in set_aside_sizes(log).keys() & names:
             unlink_if_exists(os.path.join(log.directory, name))
             logger.info("%s: removed %s: %s", log.topic_partition, name, reason)
+        if log.notes.committed_aside:
+            recount_set_aside(log)
 
 
 @contextmanager
 def superseding(log: PartitionLog) -> Iterator[None]:
     """What is set aside inside is to be replaced by another compaction of the same records."""
-    earlier = set(_names(log.directory))
+    earlier = set(salvaged_names(log.directory))
     yield
     with log.io("setting the log aside"), log.files_lock:
-        for name in sorted(set(_names(log.directory)) - earlier):
+        for name in sorted(set(salvaged_names(log.directory)) - earlier):
             target = name.removesuffix(SALVAGED_SUFFIX) + _SUPERSEDED
             if target not in earlier:
                 watched(os.rename, os.path.join(log.directory, name), os.path.join(log.directory, target))
+        recount_set_aside(log)
 
 
 def drop_returned(log: PartitionLog) -> None:

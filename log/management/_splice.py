@@ -34,6 +34,7 @@ from odradek.log.files.names import CLEANED_SUFFIX, SWAP_SUFFIX
 from odradek.log.files.salvage import _salvage_range
 from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.management._lacking_records import lacking_offsets
+from odradek.log.management._set_aside import recount_set_aside
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import announce, report_damage
 from odradek.log.partition._locks import both_locks
@@ -240,14 +241,19 @@ class Splice:
             range(log.log_start_offset, max(self.offsets.stop, log.last_stable_offset)),
             needs_keys=log.config.compact,
         )
-        counts = Counter(segments.floor(offset) for offset in lacking)
+        counts, spans = Counter[LogSegment | None](), dict[LogSegment | None, range]()
+        for offset in lacking:
+            counts[found := segments.floor(offset)] += 1
+            span = spans.get(found, range(offset, offset))
+            spans[found] = range(min(span.start, offset), max(span.stop, offset + 1))
         self._check_unchanged()
         if counts:
             on_lacking(counts.total())
             kept = [each for each in self.old if each in counts]
             self._check_space(kept)
             for segment in kept:
-                _salvage_range(segment.records, range(segment.size))
+                _salvage_range(segment.records, range(segment.size), spans[segment])
+            recount_set_aside(log)
         return bool(counts)
 
     def _intact_old(self) -> Iterator[Batch]:

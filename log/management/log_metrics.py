@@ -31,6 +31,12 @@ class LogMetrics:
             fn = partial(_is_offline, path, offline)
             self._metrics.gauge(GROUP, "LogManager", "LogDirectoryOffline", fn, logDirectory=path)
 
+    def add_set_aside(self, logs: Callable[[], Iterable[PartitionLog]]) -> None:
+        def count() -> int:
+            return sum(log.notes.committed_aside for log in logs())
+
+        self._metrics.gauge(GROUP, "LogManager", "CommittedRecordsSetAside", count)
+
     def add_progress(self, progress: LoadProgress, threads: int) -> None:
         """What is left of the loading of a directory: logs, and segments of the log that each thread is at."""
         path = progress.directory

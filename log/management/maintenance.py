@@ -11,6 +11,7 @@ from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import LogError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint
+from odradek.log.management._set_aside import recount_set_aside
 from odradek.log.management.log_dir import LogDir
 from odradek.log.management.log_table import LogTable
 from odradek.log.management.manager_settings import LogManagerSettings
@@ -73,6 +74,8 @@ class LogMaintenance:
         for log in self._logs(path):
             if not log.config.compact:
                 self._clean_up(log)
+            if log.notes.committed_aside:
+                self._guarded(log, "listing .salvaged files", partial(log.reading, partial(recount_set_aside, log)))
 
     def _clean_up(self, log: PartitionLog) -> None:
         tp, cleaner = log.topic_partition, None if log.is_future else self._cleaner

@@ -173,6 +173,7 @@ class LogManager:
         self.maintenance.schedule()
         self.env.scheduler.schedule_once("kafka-delete-logs", self._deletions.run, self.settings.initial_task_delay_ms)
         self._metrics.add_manager(self._dirs, lambda: self.offline_log_dirs)
+        self._metrics.add_set_aside(lambda: list(self._table.current.values()))
         self._started = True
         for tp in self._table.future:
             self.moves.pause_cleaning(tp)
@@ -437,11 +438,16 @@ class LogManager:
         return 0 if self.cleaner is None else self.cleaner.manager.positions(log.parent_dir).get(log.topic_partition, 0)
 
     def truncate_to(
-        self, offsets: Mapping[TopicPartition, int], *, is_future: bool = False, salvages: bool = False
+        self,
+        offsets: Mapping[TopicPartition, int],
+        *,
+        is_future: bool = False,
+        salvages: bool = False,
+        is_committed: bool = False,
     ) -> None:
         """Cut logs back, and write the recovery points of their directories. Unknown partitions are skipped.
 
-        With `salvages`, what is cut is kept in `.salvaged` files.
+        With `salvages`, what is cut is kept in `.salvaged` files. See `cut_tail` for `is_committed`.
         """
         touched: set[str] = set()
         for tp, offset in offsets.items():
@@ -449,7 +455,7 @@ class LogManager:
             if log is None:
                 continue
             with self._cleaning_stopped(log, offset):
-                if cut_tail(log, offset, salvages=salvages):
+                if cut_tail(log, offset, salvages=salvages, is_committed=is_committed):
                     touched.add(log.parent_dir)
                     self._checkpoint_start(log)
         for path in touched:

@@ -19,10 +19,11 @@ from typing import NamedTuple
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
+from odradek.log.files._salvaged import salvage_file, salvaged_names
 from odradek.log.files._seals import UNKNOWN, Seal, read_seal, unseal, write_seal
 from odradek.log.files.checkpoint import _remove_start, _write_start, fsync_directory
 from odradek.log.files.names import DELETED_SUFFIX
-from odradek.log.files.salvage import is_torn_write, salvage_segment, salvage_tail
+from odradek.log.files.salvage import _salvage_range, is_torn_write, salvage_segment, salvage_tail
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
@@ -42,10 +43,11 @@ _recovery_logger = logging.getLogger("log.management.recovery")
 # ---- an open log
 
 
-def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range:
+def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_committed: bool = False) -> range:
     """Drop everything from `offset` on, with the whole batch that holds it. The range is empty if nothing changed.
 
-    1. Lower a recorded start above `offset`. If it `salvages`, keep what goes in `.salvaged` files.
+    1. Lower a recorded start above `offset`. If it `salvages`, keep what goes in `.salvaged` files. Their records
+       count as committed if the cut is below the high watermark, or `is_committed`, since that may lag.
     2. Remove the later segments, newest first, and truncate the one that holds `offset`.
     3. Remove the later producer snapshots, and write one at `offset`.
     4. Sync the segment and the directory.
@@ -76,10 +78,11 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
         first_batch = None if segment.broken else segment.translate_offset(offset)
         _lower_recorded_start(log, offset)
         unseal(log.directory, (each.base_offset for each in local.segments.from_floor(offset)))
+        committed = range(offset, end if is_committed or max(offset, log.log_start_offset) < log.high_watermark else 0)
         if (salvages or keeps_damage) and (size := segment.size_below(offset)) < segment.size:
-            salvage_tail(segment.records, size)
+            _salvage_range(segment.records, range(size, segment.size), _part_in(log, segment, committed))
         if salvages or keeps_damage:
-            _salvage(log, local.segments.from_floor(offset)[1:] if salvages else ())
+            _salvage(log, local.segments.from_floor(offset)[1:] if salvages else (), committed)
         discard_snapshots_of(log, local.truncate_to(offset))
         log.log_start_offset = min(offset, log.log_start_offset)
         rebuild_producer_state(log.producers, local.segments, log.log_start_offset, offset, log.env.clock.wall_ms())
@@ -187,7 +190,7 @@ def _start_over(
         if is_tiered:  # after a crash, the offsets between an older start and the new segment would count as uploaded
             _write_start(log.directory, max(start, log.log_start_offset))
     if salvages:
-        _salvage(log, list(local.segments))
+        _salvage(log, list(local.segments), range(log.log_end_offset))
     local.remove_all_files(f"full truncation to {offset}")
     log.producers.truncate_fully_and_start_at(offset)
     if remote is not None:
@@ -222,12 +225,20 @@ def _lower_recorded_start(log: PartitionLog, offset: int) -> None:
         log.store_start()
 
 
-def _salvage(log: PartitionLog, segments: Sequence[LogSegment]) -> None:
-    for segment in reversed(segments):
-        salvage_segment(segment.records)
+def _salvage(log: PartitionLog, segments: Sequence[LogSegment], committed: range) -> None:
+    for segment in (each for each in reversed(segments) if each.size):
+        salvage_file(segment.path, _part_in(log, segment, committed))
     fsync_directory(log.directory)
-    log.notes.has_set_aside = log.notes.awaits_return = True
+    log.notes.count_set_aside(salvaged_names(log.directory))
+    log.notes.awaits_return = True
     announce(log)
+
+
+def _part_in(log: PartitionLog, segment: LogSegment, offsets: range) -> range:
+    """Without what lies below the log start offset."""
+    following = log.local.segments.higher(segment.base_offset)
+    end = log.log_end_offset if following is None else following.base_offset
+    return range(max(offsets.start, segment.base_offset, log.log_start_offset), min(offsets.stop, end))
 
 
 def _sync_end(log: PartitionLog) -> None:

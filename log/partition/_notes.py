@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
+
+from odradek.log.files._salvaged import committed_in
 
 
 @dataclass(slots=True)
@@ -34,3 +37,10 @@ class LogNotes:
     """Whether the directory may have `.salvaged` files."""
     awaits_return: bool = False
     """Whether some of those have yet to be compared with the log, which may get their records back."""
+    committed_aside: int = 0
+    """The committed offsets in those files when they were last listed."""
+
+    def count_set_aside(self, names: Collection[str]) -> None:
+        """Under the log's `files_lock`, with the names of all its `.salvaged` files."""
+        self.has_set_aside = self.has_set_aside or bool(names)
+        self.committed_aside = sum(map(committed_in, names))

@@ -248,6 +248,7 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
         "not_preferred": list(map(str, picture.not_preferred)),
         "damage": [each.facts() for each in picture._damage],
         "set_aside_bytes": {str(broker): size for broker, size in picture.set_aside_bytes.items()},
+        "committed_records_set_aside": {str(broker): count for broker, count in picture.committed_aside.items()},
         "scrub_age_ms": {str(broker): age for broker, age in picture._scrub_ages_ms.items()},
         "never_scrubbed": picture._unscrubbed,
         "reassigning": list(map(str, picture.reassigning)),
@@ -277,9 +278,18 @@ def _damage_text(picture: Picture) -> str:
     return f"{found}; oldest scrub {max(ages.values()) / 3_600_000:.1f} h ago"
 
 
+def _set_aside_text(picture: Picture) -> str:
+    size, lists = decimal(sum(picture.set_aside_bytes.values())), "`odradek log set-aside` lists the files"
+    if not picture.committed_aside:
+        return f"{size}; {lists}"
+    held = (f"{counted(count, 'committed record')} on broker {n}" for n, count in picture.committed_aside.items())
+    remedy = "read them with `odradek log dump --print-data-log FILE`, and produce again what you need"
+    return f"{size}, with {', '.join(held)}; {lists}; {remedy}"
+
+
 def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> None:
     metadata = picture.metadata
-    leaders, lag, aside = picture.leaders, picture.largest_lag, sum(picture.set_aside_bytes.values())
+    leaders, lag = picture.leaders, picture.largest_lag
     disks = [each for each in picture.disks if each.used is not None]
     fullest = max(disks, key=lambda disk: disk.used or 0, default=None)
     lines = [
@@ -291,7 +301,7 @@ def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> No
         ("Under-replicated", str(len(picture.under_replicated))),
         ("Under min ISR", str(len(picture.under_min_isr))),
         ("Damage", _damage_text(picture)),
-        *([("Set aside", f"{decimal(aside)}; `odradek log set-aside` lists the files")] if aside else []),
+        *([("Set aside", _set_aside_text(picture))] if any(picture.set_aside_bytes.values()) else []),
         ("Reassigning", str(len(picture.reassigning))),
         ("Leaders", f"{min(leaders.values(), default=0)} to {max(leaders.values(), default=0)} per broker, "
                     f"{len(picture.not_preferred)} not preferred"),

@@ -19,6 +19,7 @@ from odradek.client._damage import Damaged, damage_lines, damaged, unchecked
 from odradek.client._offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client._waits import summary, waits
 from odradek.client.errors import CommandError
+from odradek.log.files._salvaged import committed_in
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
@@ -99,6 +100,8 @@ class Picture:
     _damage: list[Damaged] = field(default_factory=list)
     set_aside_bytes: dict[int, int] = field(default_factory=dict, kw_only=True)
     """Of the `.salvaged` files, by broker that has some."""
+    committed_aside: dict[int, int] = field(default_factory=dict, kw_only=True)
+    """The committed offsets in those files, by broker that has some."""
     _scrub_ages_ms: dict[int, int] = field(default_factory=dict)
     """By broker: how long ago its last pass ended. Apache Kafka and earlier releases have no scrub."""
     _unscrubbed: list[int] = field(default_factory=list)
@@ -207,6 +210,8 @@ def look(client: ClusterClient) -> Picture:
             picture.silent = sorted({*picture.silent, broker})
     picture._damage = damaged(metadata, answers)
     picture.set_aside_bytes = {n: sum(f.size for f in each.set_aside) for n, each in answers.items() if each.set_aside}
+    committed = {n: sum(committed_in(f.path) for f in each.set_aside) for n, each in answers.items()}
+    picture.committed_aside = {n: count for n, count in committed.items() if count}
     picture._scrub_ages_ms = {broker: each.scrub_age_ms for broker, each in answers.items() if each.scrub_age_ms >= 0}
     picture._unscrubbed = [n for n in sorted(metadata.brokers) if not (n in answers and answers[n].scrub_has_completed)]
     picture._unchecked = unchecked(answers)

@@ -131,7 +131,9 @@ def set_aside(broker):
     """The values in its `.salvaged` files, and its count of them."""
     files = sorted(broker.replica(TOPIC, 0).glob("*.salvaged"))
     with urlopen(f"http://{HOST}:{broker.settings['odradek.http.port']}/metrics", timeout=30) as page:
-        metric = re.search(r"^kafka_server_replicamanager_recordssetaside_total (\S+)", page.read().decode(), re.M)
+        metrics = page.read().decode()
+    metric = re.search(r"^kafka_server_replicamanager_recordssetaside_total (\S+)", metrics, re.M)
+    assert f"\nkafka_log_logmanager_committedrecordssetaside {int(float(metric[1]))}\n" in metrics.replace(".0\n", "\n")
     return [value for file in files for value in values_in(file.read_bytes())], float(metric[1])
 
 
@@ -323,6 +325,8 @@ def test_an_unclean_election_ends_a_wait_and_the_records_given_up_are_set_aside(
     orders.bring_back(0, 1)
     orders.check()
     assert [set_aside(broker) for broker in orders.brokers] == [(given_up, 12), (given_up, 12), ([], 0)]
+    told = "with 12 committed records on broker 0, 12 committed records on broker 1; `odradek log set-aside` lists"
+    assert told in run("cluster", "health", *server).out
     (file,) = orders.brokers[0].replica(TOPIC, 0).glob("*.salvaged")
     copy = shutil.copy(file, tmp_path / f"{file.name.split('-')[1]}.log")
     dumped = run("log", "dump", "--print-data-log", str(copy))

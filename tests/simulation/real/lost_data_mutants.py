@@ -137,7 +137,7 @@ def every_dispute_is_won(patch):
 
 @mutation(Invariant.KEPT_COPIES, followers_set_aside_what_newer_commits_replace)
 def nothing_is_set_aside(patch):
-    patch.setattr(_cuts, "_salvage", lambda log, segments: None)
+    patch.setattr(_cuts, "_salvage", lambda log, segments, committed: None)
 
 
 @mutation(Invariant.ADMIN_REQUESTS, followers_set_aside_what_an_unclean_election_gives_up)

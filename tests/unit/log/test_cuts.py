@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from odradek.log.management._set_aside import remove_set_aside, set_aside_sizes, superseding
 from odradek.log.partition import _cuts
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.producers.producer_snapshot import encode_snapshot
@@ -129,6 +130,34 @@ def test_a_cut_during_loading_is_finished_after_a_kill(tmp_path, monkeypatch, op
         kept = [data for name, data in files_of(copy).items() if name.endswith((".log", ".salvaged"))]
         size = len(before) // (END // 2)
         assert all(any(before[at : at + size] in each for each in kept) for at in range(0, len(before), size))
+
+
+@pytest.mark.parametrize(
+    ("high_watermark", "cut", "count"),
+    [
+        (10, lambda log: _cuts.cut_tail(log, 8, salvages=True), 16),
+        (8, lambda log: _cuts.cut_tail(log, 8, salvages=True), 0),
+        (8, lambda log: _cuts.cut_tail(log, 8, salvages=True, is_committed=True), 16),
+        (END, lambda log: _cuts.start_over(log, 30, salvages=True), END - 3),
+    ],
+)
+def test_committed_records_that_are_set_aside_count_until_their_files_go(tmp_path, high_watermark, cut, count):
+    harness = filled(tmp_path)
+    log = harness.open(log_start_offset=3)
+    log.update_high_watermark(high_watermark)
+    cut(log)
+    assert log.notes.committed_aside == count
+    log = harness.open(clean=False)
+    assert log.notes.committed_aside == count
+    remove_set_aside(log, set_aside_sizes(log), "they have been read")
+    assert log.notes.committed_aside == 0
+
+
+def test_a_log_that_is_fetched_again_after_a_compaction_does_not_count(tmp_path):
+    log = filled(tmp_path).open()
+    with superseding(log):
+        _cuts.start_over(log, 0, salvages=True)
+    assert (len(set_aside_sizes(log)), log.notes.committed_aside) == (4, 0)
 
 
 def test_a_tail_is_given_up_from_the_start_of_its_first_batch(tmp_path):
