@@ -1,7 +1,7 @@
 """The store as a broker uses it.
 
-It takes no write until it has passed the probe, so that a broker can start while the store is down. Every download
-counts towards `remote.log.manager.fetch.max.bytes.per.second` and the metrics.
+It takes no write until it has passed the probe, so that a broker can start while the store is down. It reports every
+download, for the metrics and `remote.log.manager.fetch.max.bytes.per.second`.
 """
 
 from __future__ import annotations

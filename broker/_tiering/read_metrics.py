@@ -1,4 +1,4 @@
-"""The metrics of reads from the remote store, under Kafka's names. Requests and bytes are those of downloads."""
+"""The metrics of reads from the remote store, mostly under Kafka's names. They count downloads."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
 
 _BYTES, _REQUESTS, _ERRORS = (f"RemoteFetch{name}PerSec" for name in ("Bytes", "Requests", "Errors"))
+_READ_BACK: Final = "RemoteReadBackBytesPerSec"
 _POOL: Final = ("org.apache.kafka.storage.internals.log", "RemoteStorageThreadPool")
 _THROTTLE_WINDOW_MS: Final = 30_000
 _THROTTLE_SAMPLES: Final = 1_000
@@ -27,7 +28,7 @@ class ReadMetrics:
         self._lock = threading.Lock()
         self._throttles: deque[tuple[int, int]] = deque(maxlen=_THROTTLE_SAMPLES)
         self._times = metrics.histogram("kafka.log.remote", "RemoteLogManager", "RemoteLogReaderFetchRateAndTimeMs")
-        for name in (_BYTES, _REQUESTS, _ERRORS):
+        for name in (_BYTES, _REQUESTS, _ERRORS, _READ_BACK):
             metrics.meter("kafka.server", "BrokerTopicMetrics", name)
         names = ("remote-fetch-throttle-time-avg", "remote-fetch-throttle-time-max")
         metrics.gauges_together("kafka.server", "RemoteLogManager", names, self._throttle_times)
@@ -44,6 +45,10 @@ class ReadMetrics:
 
     def downloaded(self, topic: str, size: int) -> None:
         self._topics.mark(topic, _BYTES, size)
+
+    def read_back(self, topic: str, size: int) -> None:
+        """What the broker has downloaded for itself, above all to check an upload before it deletes the segment."""
+        self._topics.mark(topic, _READ_BACK, size)
 
     def failed(self, topic: str) -> None:
         self._topics.mark(topic, _ERRORS)

@@ -109,8 +109,8 @@ class ReaderPool:
         self._failures: OrderedDict[Hashable, tuple[ApiError, int]] = OrderedDict()
         self._to_recheck: set[TopicPartition] = set()
         self._is_recheck_due = False
-        self._paid = threading.local()
-        """`size`: what the quota was charged for this thread's download before it began."""
+        self._reading = threading.local()
+        """`paid`, while this thread works for a client: what the quota was charged before the download began."""
         tiering.store.on_download = self._count
         metrics.watch(
             lambda: len(self._queued), lambda: 1 - len(self._running) / self._threads, lambda: self._cache.size
@@ -206,14 +206,15 @@ class ReaderPool:
         return not download.chunks or self._is_within_quota()
 
     def _count(self, key: str, size: int) -> None:
-        """Also for the downloads of other threads, such as local retention's, which never wait for the quota."""
-        paid = min(size, getattr(self._paid, "size", 0))
-        if paid:
-            self._paid.size -= paid
-        with self._lock:
-            self._rate.record(size - paid, self._clock.monotonic_ms())
+        """Of every download. The broker's own never wait for the quota, so they must not use it up either."""
+        paid: int | None = getattr(self._reading, "paid", None)
+        if paid is not None:
+            self._reading.paid = max(0, paid - size)
+            with self._lock:
+                self._rate.record(max(0, size - paid), self._clock.monotonic_ms())
         if (topic := self._tiering.remote_logs.topic_of(key)) is not None:
-            self._metrics.downloaded(topic, size)
+            count = self._metrics.read_back if paid is None else self._metrics.downloaded
+            count(topic, size)
 
     def _is_within_quota(self) -> bool:
         self._rate.bound = self._tiering.settings.fetch_quota.bytes_per_second
@@ -249,22 +250,24 @@ class ReaderPool:
         return list(started)
 
     def _run_task(self, key: Hashable, task: Callable[[], None]) -> None:
+        self._reading.paid = 0
         try:
             task()
         finally:
+            self._reading.paid = None
             with self._lock:
                 self._running.remove(key)
             self._start_queued()
 
     def _download(self, download: Download, is_ahead: bool) -> None:
         began_ms, data, has_failed = self._clock.monotonic_ms(), None, False
-        self._paid.size = download.size
+        self._reading.paid = download.size
         try:
             data = download.run()
         except Exception as error:
             has_failed = True
             self._fail(download._replace(key=(_AHEAD, download.key)) if is_ahead else download, error)
-        self._paid.size = 0
+        self._reading.paid = None
         with self._lock:
             if not has_failed:
                 self._failures.pop(download.key, None)

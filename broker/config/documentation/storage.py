@@ -97,7 +97,7 @@ KEYS: dict[str, str] = {
     "remote.log.manager.copy.quota.window.size.seconds": "Tiered storage: length of each sample window for the copy "
     "quota, in seconds.",
     "remote.log.manager.fetch.max.bytes.per.second": "Tiered storage: rate limit for fetching from remote storage, in "
-    "bytes per second. Every download counts; fetches and searches by time wait for it.",
+    "bytes per second. It covers fetches and searches by time, and not what the broker reads for itself.",
     "remote.log.manager.fetch.quota.window.num": "Tiered storage: number of sample windows for the fetch quota.",
     "remote.log.manager.fetch.quota.window.size.seconds": "Tiered storage: length of each sample window for the fetch "
     "quota, in seconds.",

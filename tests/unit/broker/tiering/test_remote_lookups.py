@@ -218,7 +218,12 @@ def test_searches_count_as_downloads_and_wait_for_the_quota(tiered):
     assert [each.offset for each in found] == [0, 0]
 
 
-def test_reading_back_counts_as_a_download(tiered):
+def test_reading_back_has_its_own_metric_and_leaves_the_quota_to_the_readers(tiered):
+    tiered.set(fetch_quota=Quota(500, 11, 1))
     tiered.upload(deletes=False)
     assert apply_local_retention(tiered.log(), tiered.remote, lambda: True) == 1
-    assert tiered.metric("RemoteFetchBytesPerSec", topic="t") > CHUNK
+    read_back, found = tiered.metric("RemoteReadBackBytesPerSec", topic="t"), []
+    assert (read_back > CHUNK, tiered.metric("RemoteFetchBytesPerSec")) == (True, 0)
+    tiered.tier.look_up([partial(find, tiered, TIME)], 60_000, found.extend)
+    tiered.download()
+    assert (len(found), tiered.metric("RemoteReadBackBytesPerSec", topic="t")) == (1, read_back)
