@@ -68,6 +68,7 @@ from odradek.broker.watchdog import WATCH_MS, Watchdog, zookeeper_progress
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.payloads import EndPoint
+from odradek.log.files._page_cache import reports_evictions
 from odradek.log.files.handles import raise_descriptor_limit
 from odradek.network.server.inline import NEVER
 from odradek.network.server.socket_server import SocketServer
@@ -200,6 +201,13 @@ class BrokerServer:
         for line in (*warnings(config.originals), *share_warnings(config), *(e.warning for e in config.listeners)):
             if line is not None:
                 logger.warning("%s", line)
+        if not reports_evictions():
+            logger.warning(
+                "this system does not report evictions from the page cache, since cachestat and mincore are both "
+                "missing or filtered. Records are still checked before they are sent, but damage on the disk within "
+                "20 s of their write or last check can reach consumers. Under systemd, add mincore and cachestat to "
+                "SystemCallFilter"
+            )
         self.descriptors = DescriptorBudget(raise_descriptor_limit(), config)
         context.config, context.clock, context.chance, context.metrics = config, self.clock, self.chance, self.metrics
         context.client_faults = News(self.clock)

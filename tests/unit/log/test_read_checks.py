@@ -4,11 +4,13 @@ import os
 import random
 import threading
 from contextlib import suppress
+from unittest import mock
 
 import pytest
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files import _seccomp
 from odradek.log.files._page_cache import is_cached
 from odradek.log.partition import _read_checks
 from odradek.log.partition._read_checks import WouldWait
@@ -193,6 +195,16 @@ def test_no_drawn_reads_get_a_batch_that_was_damaged_before_its_check(backlog, s
                     assert found == intact[offset : offset + len(found)]
                     served += 1
     assert served
+
+
+@pytest.mark.parametrize(
+    ("status", "trials"), [(b"Seccomp:\t0\nSeccomp_filters:\t0\n", 0), (b"Name:\tpython\n", 0), (b"Seccomp:\t2\n", 1)]
+)
+@linux_only("seccomp")
+def test_a_call_is_tried_in_a_child_only_under_a_filter(monkeypatch, status, trials):
+    monkeypatch.setattr(_seccomp.Path, "read_bytes", lambda _: status)
+    monkeypatch.setattr(_seccomp.subprocess, "run", run := mock.Mock(wraps=_seccomp.subprocess.run))
+    assert (_seccomp.is_survived("getpid"), run.call_count) == (True, trials)
 
 
 @linux_only("posix_fadvise")
