@@ -88,7 +88,7 @@ def make_replica_manager(
     traffic = ReplicaTraffic(partitions, ReplicationThrottles(config, clock, metrics), replica_metrics)
     reporter = Reporter(config.broker_id, broker_epoch, channel, scheduler)
     report = reporter.report
-    set_aside = metrics.meter("kafka.server", "ReplicaManager", "RecordsSetAsidePerSec").mark
+    set_aside = log_manager.env.records_set_aside.mark
     peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap), clock)
     on_committed = delayed.fetch.check_and_complete
     side = FollowerSide(partitions, traffic, config.version, on_committed, rebuilds, report, set_aside, peers.summary)

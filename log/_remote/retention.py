@@ -146,7 +146,8 @@ def leave_store(log: PartitionLog, config: LogConfig) -> None:
     """
     with log.lock:
         if log.config is config and config.after_leaving_store is not None and not log.offline:
-            log.maybe_increment_log_start_offset(log.local_log_start_offset, "tiered storage is disabled")
+            if log.local_log_start_offset > log.recorded_start:
+                log.maybe_increment_log_start_offset(log.local_log_start_offset, "tiered storage is disabled")
             log.update_config(config.after_leaving_store)
 
 

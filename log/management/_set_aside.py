@@ -1,11 +1,11 @@
-"""The `.salvaged` files of a log: listing and removing them, and which of them the log has made needless.
+"""The `.salvaged` files of a log: listing, copying and removing them, and which of them the log has made needless.
 
 | A file | Goes once the replica is in sync and has no missing range, if |
 |---|---|
 | Of a compacted log that was fetched again (`.superseded.salvaged`) | No later leader epoch has taken its offsets |
 | Any other | The log has each of its batches again |
 
-The functions raise `OSError`.
+The functions raise `OSError`, and those for a move `StorageError`.
 """
 
 from __future__ import annotations
@@ -16,13 +16,16 @@ from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 
-from odradek.log._disk import watched
+from odradek.log._disk import full_sync, watched
 from odradek.log.config import MAX_INT64
 from odradek.log.files._batch_scan import BatchScan, Broken
-from odradek.log.files._read_errors import read_at
+from odradek.log.files._read_errors import read_around, read_at
 from odradek.log.files._salvaged import SALVAGED_SUFFIX, salvaged_names
+from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
-from odradek.log.files.handles import unlink_if_exists
+from odradek.log.files.handles import file_names, unlink_if_exists, write_fully
+from odradek.log.files.names import DELETED_SUFFIX
+from odradek.log.files.spare_descriptors import _opened
 from odradek.log.management._lacking_records import batches_from
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import ATTRIBUTES_OFFSET
@@ -30,12 +33,15 @@ from odradek.log.records.batch import ATTRIBUTES_OFFSET
 logger = logging.getLogger("log.files.salvage")
 
 _SUPERSEDED = ".superseded" + SALVAGED_SUFFIX
+_UNFINISHED = DELETED_SUFFIX
+"""Of a copy. A start removes such a file."""
 
 
 def recount_set_aside(log: PartitionLog) -> None:
     """After files have come or gone. An operator may also remove them by hand."""
     with log.files_lock:
-        log.notes.count_set_aside(salvaged_names(log.directory))
+        if not log.offline:
+            log.notes.count_set_aside(salvaged_names(log.directory))
 
 
 def set_aside_sizes(log: PartitionLog) -> dict[str, int]:
@@ -56,6 +62,60 @@ def remove_set_aside(log: PartitionLog, names: Collection[str], reason: str) -> 
             logger.info("%s: removed %s: %s", log.topic_partition, name, reason)
         if log.notes.committed_aside:
             recount_set_aside(log)
+
+
+def has_same_set_aside(source: PartitionLog, target: PartitionLog) -> bool:
+    return source.reading(partial(set_aside_sizes, source)) == target.reading(partial(set_aside_sizes, target))
+
+
+def copy_set_aside(source: PartitionLog, target: PartitionLog, max_bytes: int) -> int | None:
+    """One step towards `has_same_set_aside`, for a move. Returns the bytes copied, or None if nothing is left to do."""
+    wanted = source.reading(partial(set_aside_sizes, source))
+    if not (wanted or target.notes.has_set_aside):
+        return None
+    with target.io("copying .salvaged files"):
+        with target.files_lock:
+            name, position = (None, 0) if target.offline else _next_part(target, wanted)
+        if name is None:
+            return None
+        data = source.reading(partial(_read_part, source, name, position, max_bytes))
+        with target.files_lock:
+            if not target.offline:
+                _write_part(target, name, data, is_last=not data or position + len(data) >= wanted[name])
+        return len(data)
+
+
+def _next_part(target: PartitionLog, wanted: dict[str, int]) -> tuple[str | None, int]:
+    """The file and the position to go on with. Copies whose source has gone or changed are removed."""
+    target.notes.has_set_aside = True
+    held = set_aside_sizes(target)
+    remove_set_aside(target, [name for name in held if wanted.get(name) != held[name]], "its source is gone")
+    name, position = next((name for name in wanted if wanted[name] != held.get(name)), None), 0
+    for found in (each for each in file_names(target.directory) if each.endswith(SALVAGED_SUFFIX + _UNFINISHED)):
+        if found.removesuffix(_UNFINISHED) == name:
+            position = watched(os.stat, os.path.join(target.directory, found)).st_size
+        else:
+            unlink_if_exists(os.path.join(target.directory, found))
+    return name, position
+
+
+def _write_part(target: PartitionLog, name: str, data: bytes, *, is_last: bool) -> None:
+    path = os.path.join(target.directory, name)
+    with _opened(path + _UNFINISHED, os.O_WRONLY | os.O_CREAT | os.O_APPEND) as fd:
+        write_fully(fd, data)
+        if not is_last:
+            return
+        full_sync(fd)
+    watched(os.rename, path + _UNFINISHED, path)
+    fsync_directory(target.directory)
+
+
+def _read_part(log: PartitionLog, name: str, position: int, size: int) -> bytes:
+    """Empty if the file has been removed, and with zeros for what the disk cannot read."""
+    with suppress(FileNotFoundError), _opened(os.path.join(log.directory, name), os.O_RDONLY) as fd:
+        size = max(0, min(size, watched(os.fstat, fd).st_size - position))
+        return read_around(partial(watched, os.pread, fd), size, position, tries_all=True)[0]
+    return b""
 
 
 @contextmanager

@@ -19,6 +19,7 @@ from odradek.log.errors import (
     OffsetsOutOfOrderError,
     StorageError,
 )
+from odradek.log.files._missing_front import read_missing_front
 from odradek.log.files._read_errors import UnreadableError
 from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
 from odradek.log.files._seals import REMOVALS_FILE, is_seal, unseal
@@ -55,6 +56,7 @@ from odradek.log.partition.local_log import LocalLog, LogEnvironment, open_segme
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.recovery import _correct_epochs, _restore_epochs, _scan_segment
+from odradek.log.partition.retention import _remove_below_start
 from odradek.log.producers.producer_state import ProducerStateConfig, ProducerStateManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
@@ -124,16 +126,28 @@ def open_log(
     if not (options.clean or epochs.is_empty):
         epochs.is_durable = False  # the same holds for this file
     log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
-    log.recorded_start = min(loader.recorded_start, log_start)
-    log._stored_start = loader.stored_start
+    _restore_start(log, min(loader.recorded_start, log_start), loader.stored_start)
     loader.checks.record(log)
     if log.recorded_start < loader.stored_start:
         log.store_start()  # or it would delete the records that take these offsets
+    if log.deleted_below < log.recorded_start and kind is DirectoryKind.CURRENT and env._records_starts:
+        _remove_below_start(log)  # before the cleaner can merge returned records into later segments
     if config is not given:
         log.update_config(given)
     if topic_id is not None:
         log.assign_topic_id(topic_id)
     return log
+
+
+def _restore_start(log: PartitionLog, recorded: int, stored: int) -> None:
+    front = read_missing_front(log.directory)
+    log.recorded_start = log.deleted_below = recorded
+    log._stored_start, log._stored_front = stored, range(-1, 0) if front is None else front  # damaged: to be replaced
+    if front is None:
+        log.deleted_below = 0
+    elif front and recorded <= front.stop:
+        log.deleted_below = min(front.start, recorded)
+        log.notes.missing_below = front.stop if recorded < front.stop else 0
 
 
 def _stored_topic_id(directory: str, parent: str) -> bytes | None:

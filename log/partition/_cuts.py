@@ -221,7 +221,7 @@ def _start_over(
 def _lower_recorded_start(log: PartitionLog, offset: int) -> None:
     """The offsets from there on get new records, which nothing has asked to delete."""
     if offset < log.recorded_start:
-        log.recorded_start = offset
+        log.recorded_start, log.deleted_below = offset, min(offset, log.deleted_below)
         log.store_start()
 
 

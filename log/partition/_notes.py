@@ -32,6 +32,8 @@ class LogNotes:
     """The log start offset that another release left. It is recorded once a second replica has the same."""
     has_local_front: bool = False
     """Of a tiered log: no deletion of local segments is recorded, and the store has not explained a later first one."""
+    missing_below: int = 0
+    """A follower has found its files below this offset missing, and has yet to hear whether its leader passed them."""
     catch_up: CatchUp | None = None
     has_set_aside: bool = False
     """Whether the directory may have `.salvaged` files."""

@@ -47,7 +47,9 @@ class LogBase:
         "_first_unstable",
         "_high_watermark",
         "_kind",
+        "_stored_front",
         "_stored_start",
+        "deleted_below",
         "env",
         "leader_epoch_cache",
         "local",
@@ -77,9 +79,13 @@ class LogBase:
         self.lock = RLock()
         self.log_start_offset = log_start_offset
         self.recorded_start = log_start_offset
+        """Records below it are never served again. The log start offset is higher if it comes from the first segment or
+        from Kafka's checkpoint."""
+        self.deleted_below = log_start_offset
         """Where retention or DeleteRecords has moved the start. Records are deleted only below this offset, here and on
-        followers. The log start offset is higher if it comes from the first segment or from Kafka's checkpoint."""
-        self._stored_start = log_start_offset
+        followers. The recorded start is higher if it has passed files that no copy had. Lock-free: this is raised
+        first, so who reads `recorded_start` first sees no gap that a deletion is about to close."""
+        self._stored_start, self._stored_front = log_start_offset, range(0)
         self.missing = NOTHING_MISSING
         """Lock-free: replaced as a whole, under `files_lock`."""
         self.notes = LogNotes()

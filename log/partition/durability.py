@@ -10,6 +10,7 @@ from odradek.log._disk import watched
 from odradek.log.errors import (
     InconsistentTopicIdError,
 )
+from odradek.log.files._missing_front import write_missing_front
 from odradek.log.files.checkpoint import _write_recorded_start, fsync_directory
 from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
@@ -61,13 +62,20 @@ class LogDurability(LogBase):
 
     def store_start(self) -> None:
         """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""
-        if self._stored_start == self.recorded_start or not self.env._records_starts:
+        if (self._stored_start, self._stored_front) == self._start_to_store() or not self.env._records_starts:
             return
         with self.io("recording the log start offset"), self.files_lock:
-            start = self.recorded_start
+            start, front = self._start_to_store()
+            if not self.offline and self._stored_front != front:
+                write_missing_front(self.directory, front)
+                self._stored_front = front
             if not self.offline and self._stored_start != start:
                 _write_recorded_start(self.directory, start, self.latest_epoch)
                 self._stored_start = start
+
+    def _start_to_store(self) -> tuple[int, range]:
+        start = self.recorded_start
+        return start, range(self.deleted_below, max(start, self.notes.missing_below))
 
     # ---- topic id
 

@@ -78,6 +78,7 @@ class LogEnvironment:
         self.damage_found = metrics.meter("kafka.log", "LogScrubber", "DamagedRangesFoundPerSec")
         self.damage_repaired = metrics.meter("kafka.log", "LogScrubber", "DamagedRangesRepairedPerSec")
         self.files_rebuilt = metrics.meter("kafka.log", "LogScrubber", "FilesRebuiltPerSec")
+        self.records_set_aside = metrics.meter("kafka.server", "ReplicaManager", "RecordsSetAsidePerSec")
         self.damage_listeners: list[Callable[[TopicPartition], None]] = []
         """Called on the scheduler after the record of a log's damage has changed."""
         self.on_suspicion: Callable[[TopicPartition, int | None], None] = lambda *_: None

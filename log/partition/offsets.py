@@ -146,6 +146,13 @@ class LogOffsets(LogBase):
         Raises `OffsetOutOfRangeError` if `offset` is above the high watermark.
         """
         with self.lock:
+            if self.deleted_below < offset <= self.high_watermark:
+                self.deleted_below = offset
+            return self.pass_missing_files(offset, reason)
+
+    def pass_missing_files(self, offset: int, reason: str) -> bool:
+        """As `maybe_increment_log_start_offset`, but the records do not count as deleted: their files are kept."""
+        with self.lock:
             if offset > self.high_watermark:
                 raise OffsetOutOfRangeError(
                     f"{self.topic_partition}: cannot raise the log start offset to {offset}, above the high "
@@ -180,7 +187,7 @@ class LogOffsets(LogBase):
     def set_log_start_offset(self, offset: int) -> None:
         """Set the log start offset; high watermark and recovery point come up to it."""
         self.log_start_offset = offset
-        self.recorded_start = min(self.recorded_start, offset)
+        self.recorded_start, self.deleted_below = min(self.recorded_start, offset), min(self.deleted_below, offset)
         if self.high_watermark < offset:
             self.update_high_watermark(offset)
         if self.local.recovery_point < offset:

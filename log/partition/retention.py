@@ -12,6 +12,7 @@ from odradek.log.files.checkpoint import _read_start
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._cuts import discard_snapshots, sync_start
 from odradek.log.partition._locks import both_locks
+from odradek.log.partition._returned import keep_undeleted, keep_unloaded
 from odradek.log.partition.partition_log import PartitionLog
 
 Breach = Callable[[LogSegment, LogSegment | None], bool]
@@ -26,13 +27,24 @@ def delete_old_segments(log: PartitionLog) -> int:
     """
     with log.io(f"applying retention to {log.topic_partition}"):
         config = log.config
-        breach = _below_synced_start(log) if config.remote_storage_enable else _below_log_start(log)
-        deleted = _delete(log, breach, "below the log start offset")
+        deleted = _remove_below_start(log)
         if config.delete and not config.remote_storage_enable and log.env.may_expire(log.topic_partition):
             size, age = config.retention_bytes, config.retention_ms
             deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
             deleted += _expire(log, config, partial(too_old, log, age), f"retention.ms={age}")
         return deleted
+
+
+def _remove_below_start(log: PartitionLog) -> int:
+    """Delete the segments below the recorded start, or set them aside (`_returned.py`). Raises `StorageError`."""
+    with log.io(f"removing segments below the start of {log.topic_partition}"):
+        if log.recorded_start > log.deleted_below:
+            if log.is_future:
+                return 0  # it sets them aside once it is the current log
+            log.store_start()
+            keep_unloaded(log, log.recorded_start)
+        breach = _below_synced_start(log) if log.config.remote_storage_enable else _below_log_start(log)
+        return delete_oldest(log, lambda: deletable(log, breach), lambda _: None, "below the log start offset")
 
 
 def _expire(log: PartitionLog, config: LogConfig, rule: Callable[[], Breach], reason: str) -> int:
@@ -138,6 +150,7 @@ def delete_oldest(
             segments.remove_below(first_kept.base_offset)
             snapshots = log.producers.forget_snapshots(segment.base_offset for segment in doomed)
         log.store_start()
+        keep_undeleted(log, doomed, first_kept.base_offset)
         # There may be thousands of files to rename, so appends go on meanwhile.
         log.local.remove_and_delete(doomed, asynchronously=True, reason=reason)
         discard_snapshots(log, snapshots)

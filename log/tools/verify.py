@@ -12,6 +12,7 @@ from pathlib import Path
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptSnapshotError, LogError
 from odradek.log.files._batch_scan import Intact
+from odradek.log.files._missing_front import MISSING_FRONT
 from odradek.log.files._seals import lost_bases, read_seal, read_seals
 from odradek.log.files.checkpoint import (
     _RECORDED_START,
@@ -278,13 +279,11 @@ class Verifier:
             _start_file(str(directory)).read()
         except LogError as error:
             yield Finding(Severity.ERROR, str(directory / START_CHECKPOINT), str(error))
-        recorded = directory / _RECORDED_START
-        if recorded.is_file() and _read_checked(str(recorded)) is None:
-            yield Finding(
-                Severity.WARNING,
-                str(recorded),
-                "is damaged; the broker ignores it, and keeps more records",
-            )
+        for recorded in (directory / _RECORDED_START, directory / MISSING_FRONT):
+            if recorded.is_file() and _read_checked(str(recorded)) is None:
+                yield Finding(
+                    Severity.WARNING, str(recorded), "is damaged; the broker ignores it, and keeps more records"
+                )
         metadata = PartitionMetadataFile(directory)
         try:
             metadata.read()

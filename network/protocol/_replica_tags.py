@@ -167,6 +167,8 @@ class LogSummary(Message, flexible=0):
     stored_from: int = int64(default=-1, tag=3)
     """Its segment files begin here; -1 from a release that does not tell."""
     size: int = int64(tag=4)
+    passed: list[Offsets] = array(Offsets, tag=5)
+    """The offsets, if any, that its start has passed only because their files were missing. Fetches do not tell."""
 
 
 class HeldPartition(Struct):

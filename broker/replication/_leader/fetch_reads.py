@@ -160,7 +160,7 @@ def _not_yet(
         is_plain = data.last_fetched_epoch == log.latest_epoch and start <= data.fetch_offset <= log.log_end_offset
         if not (is_current and is_plain and params.replica_id in partition.isr_state.isr):
             return LogReadResult(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        start = log.recorded_start
+        start = log.deleted_below
     # The end of a block wakes the fetch. Otherwise it has no place to watch, and waits as long as it may.
     place = None if partitions.availability.obstacle(tp) is None else LogOffsetMetadata(data.fetch_offset)
     return LogReadResult(ErrorCode.NONE, None, place, log.high_watermark, log.last_stable_offset, start)

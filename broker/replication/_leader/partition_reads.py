@@ -77,7 +77,7 @@ def read_records(
             follower = partition.follower(params.replica_id, leader_epoch) if params.replica_id >= 0 else None
             leader_end = log.local.end.message_offset
             # A follower deletes its records below the start that it is told.
-            start = log.log_start_offset if follower is None else log.recorded_start
+            start = log.log_start_offset if follower is None else log.deleted_below
             result = LogReadResult(_NONE, None, None, log.high_watermark, log.last_stable_offset, start, leader_end)
             if last_fetched_epoch >= 0:
                 diverging = find_divergence(log, data)
@@ -164,18 +164,18 @@ def _read_remote(
 
 
 def start_for_lagging(partition: Partition, data: FetchPartitionData) -> int:
-    """The log start offset in a follower's OFFSET_OUT_OF_RANGE: -1, or the recorded start if the log's is not.
+    """The log start offset in a follower's OFFSET_OUT_OF_RANGE: -1, or where deletions end if the log starts later.
 
     The follower's records above that may be the last copies. If the segments here still have them, it can go on.
     """
     log = partition.log
-    if log is None or log.recorded_start == log.log_start_offset:
+    if log is None or log.deleted_below == log.log_start_offset:
         return -1
     has_records = 0 <= data.log_start_offset < data.fetch_offset
     if has_records and log.log_start_offset != log.notes.inherited_start:
         with suppress(StorageError):
             log.lower_unrecorded_start(data.log_start_offset)
-    return log.recorded_start
+    return log.deleted_below
 
 
 def _negative_limit(max_bytes: int) -> ApiError:

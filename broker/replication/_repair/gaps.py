@@ -6,7 +6,8 @@
 | The log has shrunk since its clean stop, or no compaction could have left the gaps | Damage |
 | Otherwise | Left as it is, with a warning |
 
-If every copy has answered that the files of the first segments are gone, the log starts after them.
+If every copy has answered that the files of the first segments are gone, the log starts after them. That deletes
+nothing: followers do not get such a start with their fetches, but ask for it, and files that return are set aside.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 
 from odradek.broker.replication._repair.copies import UNREADABLE, Copies, Copy
+from odradek.broker.replication._repair.peers import NO_ANSWER, Peers
 from odradek.broker.replication._replica.remote_tier import remote_tier_of
 from odradek.broker.replication.partition import Partition
 from odradek.log.files._batch_scan import first_offset_of
@@ -50,13 +52,46 @@ def pass_lost_front(partition: Partition, log: PartitionLog, copies: Copies) -> 
         log.notes.has_local_front &= log.high_watermark < stored_from(log)
         return
     with partition.lock:
-        log.maybe_increment_log_start_offset(start, "no copy has the earlier segments")
+        log.pass_missing_files(start, "no copy has the earlier segments")
         partition.end_rests()
+    log.store_start()
     if start > log.notes.inherited_start:
         logger.warning(
             "%s: the files of the offsets %d to %d are gone on every replica, so the log now starts at %d",
             log.topic_partition, old, start - 1, start,
         )  # fmt: skip
+
+
+def awaits_start(partition: Partition, log: PartitionLog) -> bool:
+    """Whether a follower lacks first files, or has lacked some, that its leader may have passed. Does not block."""
+    if partition.is_leader or partition.leader_id not in partition.assignment:
+        return False
+    return log.notes.missing_below > log.recorded_start or _follows_without_front(partition, log)
+
+
+def _follows_without_front(partition: Partition, log: PartitionLog) -> bool:
+    is_unexplained = log.recorded_start < log.log_start_offset != log.notes.inherited_start
+    return (is_unexplained and stored_from(log) > log.recorded_start) or lacks_front(partition, log)
+
+
+def follow_start(partition: Partition, log: PartitionLog, peers: Peers) -> None:
+    """For a log that `awaits_start`. The question is stored, since the files may return before there is an answer."""
+    notes, leader = log.notes, partition.leader_id
+    if _follows_without_front(partition, log):
+        notes.missing_below = max(notes.missing_below, stored_from(log))
+        log.store_start()
+    try:
+        summary = None if leader is None else peers.summary(partition, leader)
+    except NO_ANSWER:
+        return
+    with partition.lock:
+        for passed in () if summary is None else summary.passed:
+            if log.deleted_below < passed.start or log.high_watermark < passed.end:
+                return  # a fetch has yet to tell what was deleted, or committed
+            log.pass_missing_files(passed.end, "the leader has found no copy of the earlier segments")
+        if not _follows_without_front(partition, log):
+            notes.missing_below = 0
+    log.store_start()
 
 
 def compare_gaps(logs: LogManager, log: PartitionLog, copies: Copies) -> None:

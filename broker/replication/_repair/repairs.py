@@ -11,7 +11,13 @@ from functools import partial
 
 from odradek.broker.replication._repair.attempt import Attempt, Checks
 from odradek.broker.replication._repair.copies import Copies, NoCopyError, Waiver
-from odradek.broker.replication._repair.gaps import compare_gaps, lacks_front, pass_lost_front
+from odradek.broker.replication._repair.gaps import (
+    awaits_start,
+    compare_gaps,
+    follow_start,
+    lacks_front,
+    pass_lost_front,
+)
 from odradek.broker.replication._repair.peers import NO_ANSWER, Peers
 from odradek.broker.replication._replica import events
 from odradek.broker.replication.partition import Partition
@@ -158,13 +164,15 @@ class Repairs:
             self._checks.pop(tp, None)
             return True
         try:
+            if awaits_start(partition, log):
+                follow_start(partition, log, self._peers)
             if _has_faults(partition, log):
                 copies = Copies(self._peers, partition, log)
                 if lacks_front(partition, log):
                     pass_lost_front(partition, log, copies)
                 compare_gaps(partition.environment.log_manager, log, copies)
                 Attempt(partition, log, copies, self._checks.setdefault(tp, {})).repair()
-            elif partition.replica.state.is_in_isr and not partition.replica.state.doubt:
+            elif log.notes.awaits_return and partition.replica.state.is_in_isr and not partition.replica.state.doubt:
                 drop_returned(log)
         except _FAILURES as error:
             if self._failures.is_new(tp, type(error)):
@@ -189,7 +197,7 @@ class Repairs:
 
 def _needs_repair(partition: Partition) -> bool:
     log = partition.log
-    return log is not None and (log.notes.awaits_return or _has_faults(partition, log))
+    return log is not None and (log.notes.awaits_return or _has_faults(partition, log) or awaits_start(partition, log))
 
 
 def _has_faults(partition: Partition, log: PartitionLog) -> bool:

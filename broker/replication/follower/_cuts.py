@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.partition import Partition
 from odradek.log.management._splice import record_lost_front
+from odradek.log.partition._damage import announce
 from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("broker.replication.follower.fetcher")
@@ -47,6 +48,8 @@ class FollowerCuts:
         recorded = leader_start if recorded_start < 0 else min(recorded_start, leader_start)
         log.maybe_increment_log_start_offset(recorded, "leader offset increment")
         log.store_start()  # or after a kill, the missing files would look like a loss
+        if is_questionable(log):
+            announce(log)  # the leader may have passed missing files
 
     def restore(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
         """For a log that `is_questionable`. False if it must not fetch yet, since it would then count as whole."""

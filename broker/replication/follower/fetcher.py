@@ -442,7 +442,7 @@ class ReplicaFetcher:
             log = partition.log or log
             before = log.high_watermark
             after = log.update_high_watermark(answer.high_watermark) if answer.high_watermark != before else before
-            if answer.log_start_offset > log.recorded_start:
+            if answer.log_start_offset > log.deleted_below:
                 log.maybe_increment_log_start_offset(answer.log_start_offset, "leader offset increment")
         if after != before:
             self._moved_high_watermarks.append(tp)

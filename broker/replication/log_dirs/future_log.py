@@ -1,7 +1,8 @@
 """The steps of one move between log directories, on one partition: begin, copy a slice, exchange, give up.
 
 A future log is a follower of the current log on the same broker: it is cut to what the current log's leader epochs
-confirm, it appends what the current log holds, high watermark and log start offset follow. Nothing here waits.
+confirm, it appends what the current log holds, high watermark and log start offset follow. The `.salvaged` files are
+copied last. Nothing here waits.
 """
 
 from __future__ import annotations
@@ -14,12 +15,15 @@ from odradek.broker.replication.follower.truncation_target import truncation_tar
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.log.errors import CorruptRecordError, OffsetMovedError, OffsetOutOfRangeError
+from odradek.log.management._set_aside import copy_set_aside, has_same_set_aside
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._compacted import copy_removals
 from odradek.log.partition._damage import suspect
 from odradek.log.partition._producer_replay import producer_snapshot_at
+from odradek.log.partition._returned import keep_unloaded
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.retention import _remove_below_start
 
 logger = logging.getLogger("broker.replication.log_dirs.future_log")
 
@@ -99,7 +103,19 @@ def copy_slice(partition: Partition, max_bytes: int) -> Slice:
             return Slice(Progress.COPIED)
         _append(partition, current, future, data)
         caught_up = future.log_end_offset >= end or not data
+    if caught_up and (size := _copy_set_aside(current, future, max_bytes)) is not None:
+        return Slice(Progress.COPIED, len(data) + size)
     return Slice(Progress.CAUGHT_UP if caught_up else Progress.COPIED, len(data))
+
+
+def _copy_set_aside(current: PartitionLog, future: PartitionLog, max_bytes: int) -> int | None:
+    """Files that have returned to the current log's directory would go with it, so they are set aside first."""
+    if current.recorded_start > current.deleted_below:
+        _remove_below_start(current)
+    if (first := current.local.segments.first_base_offset or 0) > current.deleted_below:
+        with current.io("looking for files that have returned"):
+            keep_unloaded(current, first)
+    return copy_set_aside(current, future, max_bytes)
 
 
 def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> bool:
@@ -115,14 +131,16 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
         _align(partition, current, future)
         if future.log_end_offset < current.log_end_offset:
             _append(partition, current, future, _read(current, future.log_end_offset, max_bytes))
-        if future.log_end_offset != current.log_end_offset:
+        if future.log_end_offset != current.log_end_offset or not has_same_set_aside(current, future):
             return False
+        _follow_offsets(current, future)
         for entry in current.leader_epoch_cache.entries:
             # An epoch in which nothing was written yet is known by no batch.
             if future.latest_epoch is None or entry.epoch > future.latest_epoch:
                 future.maybe_assign_epoch_start_offset(entry.epoch, entry.start_offset)
         copy_removals(current, future)
         future.notes = current.notes
+        future.store_start()  # or a crash would forget which records were deleted
         try:
             log_manager.moves.replace_current(partition.topic_partition)
         finally:
@@ -186,10 +204,17 @@ def _read(log: PartitionLog, offset: int, max_bytes: int) -> bytes:
 def _append(partition: Partition, current: PartitionLog, future: PartitionLog, data: bytes) -> None:
     if data:
         partition.append_as_follower(data, source_start=current.recorded_start, is_future=True)
+    _follow_offsets(current, future)
+
+
+def _follow_offsets(current: PartitionLog, future: PartitionLog) -> None:
     if future.high_watermark != current.high_watermark:
         future.update_high_watermark(current.high_watermark)
-    if future.recorded_start < current.recorded_start <= future.high_watermark:
-        future.maybe_increment_log_start_offset(current.recorded_start, "following the current log's start offset")
+    recorded, deleted = current.recorded_start, current.deleted_below
+    if future.deleted_below < deleted <= future.high_watermark:
+        future.maybe_increment_log_start_offset(deleted, "following the current log's start offset")
+    if future.recorded_start < recorded <= future.high_watermark:
+        future.pass_missing_files(recorded, "following the current log's start offset")
     if future.log_start_offset < current.log_start_offset <= future.high_watermark:
         with future.lock:
             future.set_log_start_offset(current.log_start_offset)
