@@ -38,6 +38,7 @@ def lacks_front(partition: Partition, log: PartitionLog) -> bool:
         return False
     is_inherited = log.log_start_offset == log.notes.inherited_start and len(partition.assignment) > 1
     is_asked = (log.missing and damage_of(log)) or (partition.is_leader and not is_inherited)
+    is_asked = is_asked or log.notes.has_local_front  # only the store can tell a follower that these are missing
     return bool(is_asked and partition.assignment) and stored_from(log) > log.recorded_start
 
 
