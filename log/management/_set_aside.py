@@ -27,7 +27,9 @@ from odradek.log.files.handles import file_names, unlink_if_exists, write_fully
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.spare_descriptors import _opened
 from odradek.log.management._lacking_records import batches_from
+from odradek.log.partition._returned import keep_unloaded
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.retention import _remove_below_start
 from odradek.log.records.batch import ATTRIBUTES_OFFSET
 
 logger = logging.getLogger("log.files.salvage")
@@ -70,6 +72,7 @@ def has_same_set_aside(source: PartitionLog, target: PartitionLog) -> bool:
 
 def copy_set_aside(source: PartitionLog, target: PartitionLog, max_bytes: int) -> int | None:
     """One step towards `has_same_set_aside`, for a move. Returns the bytes copied, or None if nothing is left to do."""
+    _keep_returned(source)
     wanted = source.reading(partial(set_aside_sizes, source))
     if not (wanted or target.notes.has_set_aside):
         return None
@@ -83,6 +86,15 @@ def copy_set_aside(source: PartitionLog, target: PartitionLog, max_bytes: int) -
             if not target.offline:
                 _write_part(target, name, data, is_last=not data or position + len(data) >= wanted[name])
         return len(data)
+
+
+def _keep_returned(source: PartitionLog) -> None:
+    """Segment files that have returned would be deleted with the directory, so they are set aside first."""
+    if source.recorded_start > source.deleted_below:
+        _remove_below_start(source)
+    if (first := source.local.segments.first_base_offset or 0) > source.deleted_below:
+        with source.io("looking for files that have returned"):
+            keep_unloaded(source, first)
 
 
 def _next_part(target: PartitionLog, wanted: dict[str, int]) -> tuple[str | None, int]:

@@ -20,10 +20,8 @@ from odradek.log.management.manager import LogManager
 from odradek.log.partition._compacted import copy_removals
 from odradek.log.partition._damage import suspect
 from odradek.log.partition._producer_replay import producer_snapshot_at
-from odradek.log.partition._returned import keep_unloaded
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.retention import _remove_below_start
 
 logger = logging.getLogger("broker.replication.log_dirs.future_log")
 
@@ -103,19 +101,9 @@ def copy_slice(partition: Partition, max_bytes: int) -> Slice:
             return Slice(Progress.COPIED)
         _append(partition, current, future, data)
         caught_up = future.log_end_offset >= end or not data
-    if caught_up and (size := _copy_set_aside(current, future, max_bytes)) is not None:
+    if caught_up and (size := copy_set_aside(current, future, max_bytes)) is not None:
         return Slice(Progress.COPIED, len(data) + size)
     return Slice(Progress.CAUGHT_UP if caught_up else Progress.COPIED, len(data))
-
-
-def _copy_set_aside(current: PartitionLog, future: PartitionLog, max_bytes: int) -> int | None:
-    """Files that have returned to the current log's directory would go with it, so they are set aside first."""
-    if current.recorded_start > current.deleted_below:
-        _remove_below_start(current)
-    if (first := current.local.segments.first_base_offset or 0) > current.deleted_below:
-        with current.io("looking for files that have returned"):
-            keep_unloaded(current, first)
-    return copy_set_aside(current, future, max_bytes)
 
 
 def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> bool:
