@@ -99,11 +99,11 @@ class LoadChecks:
         if _end_of(check) > limit and (check.damage or check.intact[0][1].start >= limit):
             check = self._check(segment, limit)
         if _end_of(check) > recovery_point > base:
-            # Either the checkpoint is an old one, and a batch ends there, or the last batch's offset has changed.
+            # The checkpoint is an old one, and a batch ends there; or another log's; or a batch's offset has changed.
             bounded = self._check(segment, recovery_point)
-            if _end_of(bounded) < recovery_point and (not check.damage or len(bounded.intact) >= len(check.intact)):
+            if _end_of(bounded) < recovery_point and _shows_changed_offset(segment, check, bounded):
                 check = bounded
-        size, end = check.intact[-1][0].stop if check.intact else 0, _end_of(check)
+        size, end = _size_of(check), _end_of(check)
         unread = [page for page in check.unreadable.get(LOG_SUFFIX, ()) if (page + 1) * PAGE_BYTES > size]
         is_damage = end < recovery_point and (bool(unread) or self._ends_with_whole_batch(segment, size))
         is_cut = size < segment.size and not is_damage
@@ -214,3 +214,16 @@ def _name(base_offset: int, suffix: str) -> str:
 
 def _end_of(check: SegmentCheck) -> int:
     return check.intact[-1][1].stop if check.intact else check.base_offset
+
+
+def _size_of(check: SegmentCheck) -> int:
+    return check.intact[-1][0].stop if check.intact else 0
+
+
+def _shows_changed_offset(segment: LogSegment, whole: SegmentCheck, bounded: SegmentCheck) -> bool:
+    """A batch that others follow in order has its own offset, so without damage only the last one can have moved."""
+    if whole.damage:
+        return len(bounded.intact) >= len(whole.intact)
+    file, position = segment.records.open(), _size_of(bounded)
+    length = int.from_bytes(pread_fully(file.fd, LOG_OVERHEAD, position)[-4:])
+    return position + LOG_OVERHEAD + length >= _size_of(whole)

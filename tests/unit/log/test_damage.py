@@ -189,6 +189,16 @@ def test_a_flushed_last_batch_with_a_changed_header_is_damage_and_keeps_its_offs
         harness.stop(log)
 
 
+def test_the_recovery_point_of_another_log_cuts_no_intact_batches(harness):
+    """A partition directory that was copied in meets the checkpoint of the one that it has replaced."""
+    log = _open(harness)
+    for _ in range(3):
+        _put(log, (b"a", b"value"), (b"b", b"value"))
+    harness.stop(log)
+    log = _open(harness, recovery_point=3)
+    assert (log.log_end_offset, log.is_shortened, damaged_offsets(log)) == (6, False, [])
+
+
 def test_a_flushed_last_batch_without_its_end_is_cut(harness):
     path, data, _, third = _stopped_with_three_batches(harness)
     path.write_bytes(data[:-1])
