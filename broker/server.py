@@ -350,11 +350,11 @@ class BrokerServer:
         ports = {endpoint.listener_name: self.bound_port(endpoint.listener_name) for endpoint in config.listeners}
         info = self.broker_info = broker_info(config, ports, context.features.levels)
         keep_producer_ids_new(context, self.log_manager)
-        last_epoch = resume(self.zk, self.log_manager)
-        context.broker_epoch = register(context, info, self._must_stop)
+        resumed = resume(self.zk, self.log_manager, partial(register, context, info, self._must_stop))
+        context.broker_epoch = resumed.broker_epoch
         StoredTopics(self.zk, context.metadata_cache, self.scheduler, context.start_gate.open).load()
         doubts = self.replica_manager.doubts
-        doubts.load(self.replica_manager.high_watermarks, last_epoch, context.metadata_cache.snapshot)
+        doubts.load(self.replica_manager.high_watermarks, resumed, context.metadata_cache.snapshot)
         stop = Stop(self.zk, config.broker_id, lambda: context.broker_epoch, self.clock)
         self._departure = Departure(partial(self._record_stop, stop), self._leave_cluster, self.clock)
         self._parts.add("record of the stop", self._departure.record)
@@ -367,7 +367,7 @@ class BrokerServer:
 
     def _record_stop(self, stop: Stop) -> None:
         if self.session.is_connected:
-            stop.record(self.replica_manager.partitions.online())
+            stop.record(self.replica_manager.partitions.online(), self.replica_manager.missed_starts)
 
     def _leave_cluster(self) -> None:
         try:

@@ -32,6 +32,15 @@ from odradek.controller.zk.payloads import NO_LEADER, PartitionState, _Eligibili
 from odradek.network.protocol._replica_tags import Doubt, Report
 
 BRIEF_WAIT_MS = 10_000
+EPOCH_MARGIN = 1_000
+"""How far a restore raises a leader epoch past a known one, since an absent replica may have later ones."""
+MAX_EPOCH = 2**31 - 2**20
+
+
+def voided(state: PartitionState, used_epoch: int) -> PartitionState:
+    """For a state from a backup, whose leader and ISR may lack committed records, and whose next epochs were used."""
+    eligibility = replace(state.eligibility, replicas=(), is_restored=True, deleted=())
+    return replace(state, leader=NO_LEADER, leader_epoch=used_epoch + EPOCH_MARGIN, _eligibility=eligibility)
 
 
 def with_eligibility(
@@ -46,7 +55,9 @@ def with_eligibility(
         eligible = tuple(each for each in candidates_of(before, replicas) if each not in after.isr)
     if unclean_epoch >= 0 and after.leader != NO_LEADER and set(replicas) <= set(after.isr):
         unclean_epoch = -1  # no replica has records of the abandoned history any more
-    found = _Eligibility(eligible, unclean_epoch, known.is_stored, known.is_restored and after.leader == NO_LEADER)
+    is_restored = known.is_restored and after.leader == NO_LEADER
+    deleted = after.eligibility.deleted if before.leader == NO_LEADER else ()
+    found = _Eligibility(eligible, unclean_epoch, known.is_stored, is_restored, deleted)
     return after if found == after.eligibility else replace(after, _eligibility=found)
 
 
@@ -55,6 +66,12 @@ def candidates_of(state: PartitionState, replicas: Collection[int]) -> list[int]
     if state.eligibility.is_restored:
         return list(replicas)
     return [each for group in (state.isr, state.eligibility.replicas) for each in replicas if each in group]
+
+
+def without_ahead(reports: Mapping[int, Report], replicas: Collection[int]) -> Mapping[int, Report]:
+    """A log that is ahead of the partition's history counts as lost, unless no replica has any other."""
+    ahead = [broker for broker, report in reports.items() if report.is_ahead]
+    return reports if len(ahead) == len(replicas) else {**reports, **dict.fromkeys(ahead, Report(doubt=Doubt.LOST))}
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +158,13 @@ class Ballot:
             return best
         return next(iter(self.silent), best) if is_forced else NO_LEADER
 
+    @property
+    def used_epoch(self) -> int:
+        """The leader epoch that the next one must exceed. After a restore, the logs may know of later ones."""
+        later = (each for each in self.reports.values() if each.is_ahead or self.state.eligibility.is_restored)
+        epochs = [each.last_epoch + EPOCH_MARGIN for each in later if each.last_epoch < MAX_EPOCH]
+        return max([self.state.leader_epoch, *epochs])
+
     def missing(self, broker: int) -> int:
         """How many offsets before its end a reported log lacks for no recorded reason."""
         report = self.reports[broker]
@@ -226,6 +250,8 @@ class Ballot:
 
     def _dispute(self) -> Report | None:
         """The lowest dispute. It counts only if its leader can tell what it has committed."""
+        if self.state.eligibility.is_restored:
+            return None  # an absent replica may have more than either
         deposed = {broker for broker, report in self.reports.items() if report.led_up_to >= 0}
         found = [report for report in self.reports.values() if report.disputed_leader in deposed]
         return min(found, key=lambda report: report.dispute_offset, default=None)

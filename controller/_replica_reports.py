@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from dataclasses import replace
 
+from odradek.controller._restores import void_reported
 from odradek.controller._stalls import take_stalls
 from odradek.controller.core import ControllerCore
 from odradek.controller.leader_election_rules import Election
@@ -29,17 +30,22 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
     stalled = [TopicPartition(each.topic, each.partition) for each in reports.stalled]
     _remove_from_isr(core, [PartitionReplica(each, broker) for each in take_stalls(core, broker, stalled)])
     changed: list[TopicPartition] = []
+    outdated: list[TopicPartition] = []
     leaving: list[PartitionReplica] = []
     for report in reports.replicas:
         partition = TopicPartition(report.topic, report.partition)
         state = context.leadership.get(partition)
         if state is None or state.leader_epoch != report.leader_epoch or context.is_queued_for_deletion(report.topic):
             continue
+        if report.is_newer and context.ballots.is_guarded(partition) and _is_unserved(state, report):
+            outdated.append(partition)
+            continue
         if state.leader == NO_LEADER or broker in state.eligibility.replicas:
             context.ballots.reports.setdefault(partition, {})[broker] = report
             changed.append(partition)
         if state.leader != NO_LEADER:
             leaving += _to_remove(core, partition, state, broker, report)
+    void_reported(core, broker, outdated)
     _remove_from_isr(core, leaving)
     _raise_epochs(core, broker, reports.epochs)
     elect_waiting(core, reassignment, changed)
@@ -52,6 +58,11 @@ def elect_waiting(core: ControllerCore, reassignment: Reassignment, changed: lis
     if unchanged := [partition for partition in changed if partition not in elected]:
         core.send_update_metadata(unchanged)
     reassignment.resume(lambda partition, _: partition in elected)
+
+
+def _is_unserved(state: PartitionState, report: Report) -> bool:
+    """Whether a comparison of the replicas would end no leadership, or only one that the report disputes."""
+    return not state.eligibility.is_restored and state.leader in (NO_LEADER, report.disputed_leader)
 
 
 def _raise_epochs(core: ControllerCore, broker: int, wishes: list[EpochWish]) -> None:

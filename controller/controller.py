@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from odradek.controller import gauges
 from odradek.controller._ballots import Timing
 from odradek.controller._replica_reports import elect_waiting
+from odradek.controller._restores import void_declared
 from odradek.controller._term import enqueue_in_term
 from odradek.controller.broker_changes import BrokerChanges
 from odradek.controller.broker_channels import BrokerChannels
@@ -228,7 +229,7 @@ class Controller(ControllerRequests):
         zk.delete_log_dir_events(zk.log_dir_event_names(), core.fence)
         zk.delete_isr_changes(zk.isr_change_names(), core.fence)
         self._brokers.take_over()
-        make_up_for(context, zk, self._topics.load())
+        make_up_for(context, zk, void_declared(core, self._topics.load()))
         self._brokers.watch(context.brokers)
         self._channels.start(context.brokers.values())
         waiting, ineligible = self._pending_deletions()

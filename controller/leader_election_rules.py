@@ -51,7 +51,7 @@ def _elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool,
 
     An unclean election takes the best of the online replicas. Only a forced one does not wait for their reports.
     """
-    state, verdict = ballot.state, ballot.verdict()
+    state, verdict = replace(ballot.state, leader_epoch=ballot.used_epoch), ballot.verdict()
     live = tuple(item for item in ballot.replicas if item in ballot.online)
     if verdict.leader == NO_LEADER and not (unclean_allowed and (is_forced or ballot.unclean_wait() is None)):
         return Election(None)

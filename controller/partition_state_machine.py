@@ -6,8 +6,10 @@ An invalid transition is logged and skipped; valid ones of the same call go on.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Container, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Generator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
+from odradek.controller._eligibility import Ballot
 from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
 from odradek.controller.leader_election_rules import (
@@ -21,6 +23,7 @@ from odradek.controller.leader_election_rules import (
 from odradek.controller.request_batch import RequestBatch
 from odradek.controller.state_writes import write_states
 from odradek.controller.states import PARTITION_TABLE, PartitionEffect, PartitionStatus, previous_states
+from odradek.controller.zk._log_starts import read_starts
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import Code
@@ -140,9 +143,28 @@ class PartitionStateMachine:
                     outcomes[item] = elect_offline(
                         context.assignment(item), state, online[item], unclean_allowed=allowed, record_recovery=recovery
                     )
-            return outcomes
+            return outcomes | self._with_starts(outcomes, ballots)
 
         return rule
+
+    def _with_starts(
+        self, outcomes: Mapping[TopicPartition, Election | Exception], ballots: Mapping[TopicPartition, Ballot]
+    ) -> dict[TopicPartition, Election]:
+        """The elections whose leader has missed a deletion, each with the log start that an earlier leader left."""
+        elected = {
+            item: (outcome, outcome.state)
+            for item in ballots
+            if isinstance(outcome := outcomes[item], Election) and outcome.state is not None
+        }
+        found = {}
+        for item, start in read_starts(self._zk, list(elected)).items():
+            election, state = elected[item]
+            report = ballots[item].reports.get(state.leader)
+            is_missed = report is None or report.recorded_start < start.offset
+            if is_missed and start.topic_id == self._context.topic_ids.get(item.topic):
+                eligibility = replace(state.eligibility, deleted=(start.epoch, start.offset))
+                found[item] = replace(election, state=replace(state, _eligibility=eligibility))
+        return found
 
     def reassignment_rule(self) -> Rule:
         return self._among_online_replicas(elect_for_reassignment)

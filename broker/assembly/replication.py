@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication._health.reports import Reporter
+from odradek.broker.replication._leader.missed_starts import MissedStarts
 from odradek.broker.replication._leader.replica_selector import make_selector
 from odradek.broker.replication._repair.compaction import removable_below
 from odradek.broker.replication._repair.peers import Peers
@@ -32,6 +33,7 @@ from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection
 from odradek.timer.clock import Clock
+from odradek.timer.executor import ThreadExecutor
 from odradek.timer.metrics import Metrics
 from odradek.timer.scheduler import Scheduler
 from odradek.timer.timer import SystemTimer
@@ -62,18 +64,7 @@ def make_replica_manager(
     rebuilds: Rebuilds | None = None,
 ) -> ReplicaManager:
     """`wrap` secures the connections to leaders."""
-    names = ("Produce", "Fetch", "DeleteRecords", "ElectLeader")
-    delayed = DelayedOperations(
-        {name: SystemTimer(name, clock, workers=workers) for name in names},
-        {
-            "Produce": config.get_int("producer.purgatory.purge.interval.requests"),
-            "Fetch": config.get_int("fetch.purgatory.purge.interval.requests"),
-            "DeleteRecords": config.get_int("delete.records.purgatory.purge.interval.requests"),
-        },
-        metrics,
-        config.broker_id,
-        workers,
-    )
+    delayed = _make_purgatories(config, clock, metrics, workers)
     alter_partition: AlterPartitionSender
     if config.version.uses_alter_partition:
         alter_partition = AlterPartitionManager(
@@ -91,7 +82,9 @@ def make_replica_manager(
     set_aside = log_manager.env.records_set_aside.mark
     peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap), clock)
     on_committed = delayed.fetch.check_and_complete
-    side = FollowerSide(partitions, traffic, config.version, on_committed, rebuilds, report, set_aside, peers.summary)
+    side = FollowerSide(
+        partitions, traffic, config.version, on_committed, rebuilds, report, set_aside, peers.summary, peers.batches
+    )
     selector_class = config.get_optional_str("replica.selector.class")
     manager = ReplicaManager(
         config,
@@ -110,11 +103,27 @@ def make_replica_manager(
         action_queue=action_queue,
         workers=workers,
         report=report,
+        missed_starts=MissedStarts(zk, ThreadExecutor("missed-starts", workers=workers)),
     )
     _connect_replicas(manager, peers, workers)
     manager.reporter = reporter
     manager.fetchers._directory_number = partial(_directory_number, log_manager)
     return manager
+
+
+def _make_purgatories(config: KafkaConfig, clock: Clock, metrics: Metrics, workers: Workers) -> DelayedOperations:
+    names = ("Produce", "Fetch", "DeleteRecords", "ElectLeader")
+    return DelayedOperations(
+        {name: SystemTimer(name, clock, workers=workers) for name in names},
+        {
+            "Produce": config.get_int("producer.purgatory.purge.interval.requests"),
+            "Fetch": config.get_int("fetch.purgatory.purge.interval.requests"),
+            "DeleteRecords": config.get_int("delete.records.purgatory.purge.interval.requests"),
+        },
+        metrics,
+        config.broker_id,
+        workers,
+    )
 
 
 def _directory_number(logs: LogManager, tp: TopicPartition) -> int:

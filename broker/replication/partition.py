@@ -14,7 +14,9 @@ from typing import Any
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.history import history_at_adoption, store_history
 from odradek.broker.replication._replica.machine import Replica
+from odradek.broker.replication._replica.start import take_over_start
 from odradek.broker.replication._replica.state import Disk, StoreWait
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
@@ -156,7 +158,9 @@ class Partition:
                     self.remote_replicas[broker_id] = RemoteReplica(broker_id)
             log = self._ensure_log(topic_id, is_new=state.is_new)
             keep_gap(log)  # what a leader does not have, nobody is to have
-            self.replica.take(self._leads(state, log))
+            if not was_leader:
+                take_over_start(log, self.replica.state.guidance)
+            store_history(log, self.replica.take(self._leads(state, log)).history)
             if is_new_epoch:
                 epoch_start = log.log_end_offset
                 self.leader_epoch_start_offset = epoch_start
@@ -255,6 +259,10 @@ class Partition:
             self.log = self.environment.create_log(self.topic_partition, topic_id, is_new=is_new, is_future=False)
             self.replica.acknowledged.load(self.log)
             self.note_disk()
+            if topic_id != ZERO_UUID and self.log.topic_id is None and self.log.latest_epoch is not None:
+                found = history_at_adoption(self.log, self.replica.state.leader_epoch)
+                self.replica.take(events.HistoryFound(found))
+        store_history(self.log, self.replica.state.history)  # before the topic id, with which it would be evidence
         if topic_id != ZERO_UUID:
             self.assign_topic_id(topic_id)
         elif self.log.topic_id is not None:
@@ -393,12 +401,13 @@ class Partition:
             log.flush()
         return info
 
-    def truncate_to(self, offset: int, *, is_future: bool = False, salvages: bool = False) -> None:
+    def truncate_to(
+        self, offset: int, *, is_future: bool = False, salvages: bool = False, is_committed: bool = False
+    ) -> None:
         """Cut the log, and with it a future log; or only the future log. See `LogManager.truncate_to`."""
         with self.lock:
             self.truncations += 1
             if not is_future:
-                is_committed = salvages and self._may_have_committed(offset)
                 self.environment.log_manager.truncate_to(
                     {self.topic_partition: offset}, salvages=salvages, is_committed=is_committed
                 )
@@ -406,12 +415,6 @@ class Partition:
             if self.future_log is not None:
                 with self._future_log_errors(is_future):
                     self.environment.log_manager.truncate_to({self.topic_partition: offset}, is_future=True)
-
-    def _may_have_committed(self, offset: int) -> bool:
-        """Whether producers may rely on the records from `offset` on, although they are above the high watermark."""
-        epoch = None if self.log is None else self.log.leader_epoch_cache.epoch_at(offset)
-        is_unclean = self.replica.state.guidance.unclean_epoch > (epoch or 0)
-        return is_unclean or offset < self.replica.acknowledged.exposed_end
 
     def truncate_fully_and_start_at(self, offset: int, *, is_future: bool = False, salvages: bool = False) -> None:
         """Empty the log, and with it a future log; or only the future log."""
@@ -572,10 +575,11 @@ class Partition:
                 self.replica.take(events.DiskChanged(disk))
 
     def tidy_marker(self) -> None:
-        """See `Acknowledged.tidy`. A failure is reported for the log directory."""
+        """See `Acknowledged.tidy` and `store_history`. A failure is reported for the log directory."""
         with self.lock, suppress(StorageError):
             if self.log is not None:
                 self.replica.acknowledged.tidy(self.log, is_below_min_isr=self.is_under_min_isr)
+                store_history(self.log, self.replica.state.history)
 
     def end_rests(self) -> None:
         """Under `lock`: followers whose fetches left the partition out have to look at it again, or to be told."""

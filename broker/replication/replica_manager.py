@@ -20,6 +20,7 @@ from odradek.broker.replication._leader.awaited_followers import AwaitedFollower
 from odradek.broker.replication._leader.cold_reads import ColdRead
 from odradek.broker.replication._leader.fetch_reads import read_entries
 from odradek.broker.replication._leader.isr_changes import _check_front, _release_eligible, maybe_shrink_isr
+from odradek.broker.replication._leader.missed_starts import MissedStarts
 from odradek.broker.replication._leader.replica_selector import ReplicaSelector
 from odradek.broker.replication._leader_appender import LeaderAppender, _Write
 from odradek.broker.replication._repair.peers import Peers
@@ -87,6 +88,7 @@ class ReplicaManager:
         action_queue: ActionQueue,
         workers: Workers | None = None,
         report: Callable[[Partition], None] = lambda partition: None,
+        missed_starts: MissedStarts | None = None,
     ) -> None:
         self.config = config
         self.broker_id = config.broker_id
@@ -97,6 +99,7 @@ class ReplicaManager:
         self.delayed = delayed
         self.alter_partition = alter_partition
         self.report = report
+        self.missed_starts = missed_starts
         self.doubts = Doubts(log_manager, partitions)
         self.metrics = replica_metrics
         self.isr_meters: IsrMeters = self.metrics
@@ -167,6 +170,8 @@ class ReplicaManager:
         self.disks.drain()
         if self.repairs is not None:
             self.repairs.shutdown()
+        if self.missed_starts is not None:
+            self.missed_starts.shutdown()
         self.fetchers.shutdown()
         self.log_dir_moves.shutdown()
         self.delayed.shutdown()
@@ -182,6 +187,11 @@ class ReplicaManager:
             _release_eligible(partition)
             _check_front(partition)
             partition.recheck_high_watermark()
+        self._share_starts(self.partitions.leaders())
+
+    def _share_starts(self, partitions: Iterable[Partition]) -> None:
+        if self.missed_starts is not None:
+            self.missed_starts.look_at(partitions)
 
     def _on_described(self, described: Iterable[TopicPartition]) -> None:
         """Under the state change lock, after UpdateMetadata: replicas that have joined an ISR are in doubt no more."""
@@ -221,7 +231,7 @@ class ReplicaManager:
     def add_partition(self, tp: TopicPartition) -> Partition:
         """Make the slot of a partition that is new here. Call under the state change lock."""
         partition = Partition(tp, self)
-        partition.replica.take(events.Started(self.doubts.take(tp)))
+        partition.replica.take(self.doubts.take(tp))
         self.partitions.put(tp, partition)
         self._partition_metrics.add(partition)
         return partition
@@ -471,8 +481,13 @@ class ReplicaManager:
                 continue
             results[tp] = DeleteRecordsResult(ErrorCode.NONE, asked, low)
             waiting = waiting or low < asked
+
+        def respond(final: dict[TopicPartition, DeleteRecordsResult]) -> None:
+            self._share_starts(filter(None, map(self.partitions.get, offsets)))
+            callback(final)
+
         if waiting:
-            operation = DelayedDeleteRecords(timeout_ms, results, self.partitions, self.metrics, callback)
+            operation = DelayedDeleteRecords(timeout_ms, results, self.partitions, self.metrics, respond)
             self.delayed.delete_records.try_complete_else_watch(operation, list(offsets))
         else:
-            callback(results)
+            respond(results)

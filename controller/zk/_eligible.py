@@ -55,6 +55,7 @@ def encode_eligibility(state: PartitionState) -> bytes:
             "eligible": list(state.eligibility.replicas),
             "unclean_epoch": state.eligibility.unclean_epoch,
             **({"restored": True} if state.eligibility.is_restored else {}),
+            **({"deleted": list(state.eligibility.deleted)} if state.eligibility.deleted else {}),
         }
     )
 
@@ -66,5 +67,12 @@ def decode_eligibility(data: bytes | None, state: PartitionState) -> _Eligibilit
         with suppress(PayloadError):
             eligible = tuple(_int_list(value.get("eligible"), what))
             unclean_epoch = _int(value.get("unclean_epoch"), what)
-            return _Eligibility(eligible, unclean_epoch, is_stored=True, is_restored=value.get("restored") is True)
+            deleted = tuple(_int_list(value.get("deleted", []), what))
+            return _Eligibility(
+                eligible,
+                unclean_epoch,
+                is_stored=True,
+                is_restored=value.get("restored") is True,
+                deleted=deleted if len(deleted) == 2 else (),
+            )
     return _Eligibility(is_stored=True)

@@ -332,10 +332,12 @@ class _Eligibility:
     """Whether the child exists, even if it is void."""
     is_restored: bool = False
     """ZooKeeper has gone back to a backup, so the ISR means nothing until there is a leader again."""
+    deleted: tuple[int, ...] = ()
+    """Only in the state of an election: the leader epoch and the offset of a log start that the new leader lacks."""
 
     @property
     def is_empty(self) -> bool:
-        return not self.replicas and self.unclean_epoch < 0 and not self.is_restored
+        return not self.replicas and self.unclean_epoch < 0 and not self.is_restored and not self.deleted
 
 
 @dataclass(frozen=True, slots=True)

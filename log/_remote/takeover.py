@@ -29,10 +29,12 @@ from odradek.log._remote.retention import first_missing
 from odradek.log._remote.store import StoreError
 from odradek.log._remote.writer import Deposed, Found, Leadership, ManifestWriter
 from odradek.log.partition._cuts import sync_start
-from odradek.log.partition._inspection import EPOCH_MARGIN
 from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("log.remote")
+
+EPOCH_MARGIN = 1_000
+"""How far a leader epoch that has gone back is raised past the store's. Others may have been used above that."""
 
 
 def take_over(writer: ManifestWriter, reader: Reader) -> int:

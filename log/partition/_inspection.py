@@ -1,4 +1,4 @@
-"""What the segments say about a log, whatever its checkpoints do. Reads only batch headers, and few of them."""
+"""What the segments say about a log, whatever its checkpoints do. Reads few batches, and mostly only their headers."""
 
 from __future__ import annotations
 
@@ -9,10 +9,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files._read_errors import read_at
 from odradek.log.files.segments import LogSegments
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
-from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET
-
-EPOCH_MARGIN = 1_000
-"""How far a leader epoch that has gone back is raised past a known one. Others may have been used above that."""
+from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET, RecordBatch
 
 
 def stored_epoch(segments: LogSegments, offset: int) -> EpochEntry | None:
@@ -28,6 +25,23 @@ def stored_epoch(segments: LogSegments, offset: int) -> EpochEntry | None:
             epoch = int.from_bytes(header[LOG_OVERHEAD:MAGIC_OFFSET], signed=True)
             if header[MAGIC_OFFSET] >= 2 and epoch >= 0:
                 return EpochEntry(epoch, batch.last_offset)
+    return None
+
+
+def stored_batch(segments: LogSegments, offset: int) -> RecordBatch | None:
+    """The batch that holds `offset`, or follows it in its segment.
+
+    None without such a batch, or if it is damaged or of an older format. Raises `OSError`.
+    """
+    segment = segments.floor(offset)
+    with suppress(CorruptRecordError):
+        if segment is not None and (found := segment.translate_offset(offset)) is not None:
+            file = segment.records.open()
+            data = read_at(file.fd, found.size, found.position)
+            if data[MAGIC_OFFSET] == 2:
+                batch = RecordBatch(data)
+                batch.ensure_valid()
+                return batch
     return None
 
 

@@ -35,6 +35,10 @@ class LogNotes:
     missing_below: int = 0
     """A follower has found its files below this offset missing, and has yet to hear whether its leader passed them."""
     catch_up: CatchUp | None = None
+    shared_start: int = 0
+    """Of a leader: the end of deletions that it took over, that every replica has, or that it has sent to ZooKeeper."""
+    has_ahead_mark: bool = False
+    """Whether the directory has the file of `_ahead.py`."""
     has_set_aside: bool = False
     """Whether the directory may have `.salvaged` files."""
     awaits_return: bool = False

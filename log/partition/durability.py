@@ -60,6 +60,10 @@ class LogDurability(LogBase):
 
     # ---- recorded start
 
+    def store_start_soon(self) -> None:
+        """Or a kill would bring deleted records back until the next checkpoint, which may be a minute away."""
+        self.env.writes.later(self._in_directory(self.store_start))
+
     def store_start(self) -> None:
         """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""
         if (self._stored_start, self._stored_front) == self._start_to_store() or not self.env._records_starts:

@@ -70,6 +70,7 @@ class LeaderEpochCache:
         "is_durable",
         "is_urgent",
         "loaded_epoch",
+        "loaded_start",
         "write_lock",
     )
 
@@ -95,6 +96,8 @@ class LeaderEpochCache:
             self.is_durable = True
         self.loaded_epoch = self.latest_epoch
         """The last one that the file had, before any recovery."""
+        self.loaded_start = self._starts[0] if self._starts else None
+        """The offset at which the file began."""
 
     @property
     def entries(self) -> list[EpochEntry]:

@@ -56,6 +56,12 @@ class Guidance(Message, flexible=0):
     """Replicas outside the ISR count as complete, so the leader must not commit without them."""
     unclean_epoch: int = int32(default=-1)
     """The leader epoch of an election that gave up committed records of earlier epochs."""
+    is_restored: bool = boolean(tag=0)
+    """ZooKeeper has gone back to a backup, and all replicas are compared."""
+    deleted_below: int = int64(tag=1)
+    """A log start offset that an earlier leader has set, and that the new one has missed."""
+    deleted_epoch: int = int32(tag=2)
+    """No deleted record has a later leader epoch than this."""
 
     def __hash__(self) -> int:  # type: ignore[override]
         """It is part of a replica's state, and is not changed there."""
@@ -93,6 +99,10 @@ class Report(Struct):
     """Of the partition's last leader: no record of its log from this offset on has been committed."""
     epochs: list[EpochStart] = array(EpochStart, tag=0)
     """The last few of its log."""
+    is_newer: bool = boolean(tag=1)
+    """Its log shows that ZooKeeper has gone back to a backup."""
+    is_ahead: bool = boolean(tag=2)
+    """Its log is ahead of the partition's history, and may be another topic's or cluster's."""
 
 
 class TopicMinIsr(Struct):
@@ -177,10 +187,21 @@ class HeldPartition(Struct):
     absent: list[int] = array(int32)
 
 
+class AheadReplica(Struct):
+    topic: str = string()
+    partition: int = int32()
+    directory: str = string()
+    is_foreign: bool = boolean()
+    """Its log had no topic id, so it may be another topic's."""
+
+
 class HeldBack(Message, flexible=0):
-    """The logs of a broker that keep tombstones or transaction markers for replicas outside the ISR."""
+    """What a broker knows about replicas outside the ISR."""
 
     partitions: list[HeldPartition] = array(HeldPartition)
+    """Its logs that keep tombstones or transaction markers for such replicas."""
+    ahead: list[AheadReplica] = array(AheadReplica, tag=0)
+    """Its replicas that stay outside, because their logs are ahead of their leaders'."""
 
 
 class GiveUp(Message, flexible=0):

@@ -2,28 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Sequence
 from pathlib import Path
 
 from odradek.broker.admin.configs import BROKER_RESOURCE
-from odradek.broker.config.kafka_config import KafkaConfig, read_properties
-from odradek.broker.config.keys import ConfigError
-from odradek.broker.security._zookeeper_options import session_options
+from odradek.cli._zookeeper_session import FAILURES, connected
 from odradek.cli.config_entities import Entity
 from odradek.cli.output import line, say
 from odradek.client.errors import CommandError
-from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.configs import without_conflict
-from odradek.controller.zk.embedded import snapshots
-from odradek.controller.zk.kazoo_session import KazooSession
-from odradek.controller.zk.payloads import PayloadError
-from odradek.controller.zk.session import ConnectTimeoutError, ZkError
-from odradek.dev._socket_zookeeper import SocketZooKeeper
-
-_UNUSED_ADDRESS = "127.0.0.1:2181"
-"""The connect string of a session on a Unix socket, which never connects to it."""
 
 
 def delete_stored(
@@ -52,31 +40,11 @@ def delete_stored(
         return stored, is_changed
 
     try:
-        with _connected(connect, directory, config_file) as zk:
+        with connected(connect, directory, config_file) as (zk, _):
             stored, is_changed = without_conflict(lambda: attempt(zk))
-    except (ConfigError, ConnectTimeoutError, ControllerMovedError, PayloadError, ValueError, ZkError) as error:
+    except FAILURES as error:
         raise CommandError(f"cannot change {entity} in ZooKeeper: {error}") from None
     for key in keys:
         text = f"- {key}" if key in stored else f"  {key} is not set"
         say(text, entity=str(entity), key=key, was_set=key in stored, applied=not dry_run)
     line(f"Changed {entity}." if is_changed else f"Nothing was changed in {entity}.")
-
-
-@contextmanager
-def _connected(connect: str | None, directory: Path | None, config_file: Path | None) -> Iterator[ZkClient]:
-    with ExitStack() as stack:
-        address, socket_path = connect or _UNUSED_ADDRESS, None
-        config = KafkaConfig(read_properties(config_file, {"zookeeper.connect": address}))
-        if directory is not None:
-            if (directory / "zookeeper").is_dir():  # the data directory of `odradek dev`
-                directory /= "zookeeper"
-            # The server would create a store here, or import the Java server's.
-            if not any(snapshots.files(directory, kind) for kind in ("log", "snapshot")):
-                raise CommandError(f"{directory} has no data of the embedded ZooKeeper")
-            server = SocketZooKeeper(directory, CommandError)
-            stack.callback(server.stop)
-            socket_path = server.socket_path
-        session = KazooSession(address, socket_path=socket_path, **session_options(config))
-        session.start()
-        stack.callback(session.close)
-        yield ZkClient(session)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import click
@@ -13,7 +14,7 @@ from rich.filesize import decimal
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.health import Finding, Limits, Picture, Severity, findings, look
 from odradek.cli.option_types import Milliseconds
-from odradek.cli.output import document
+from odradek.cli.output import document, output_option
 from odradek.cli.table import escaped, print_table
 from odradek.client._waits import waits
 from odradek.client.errors import CommandError
@@ -53,7 +54,7 @@ def _unknown() -> Iterator[None]:
 
 @click.group("cluster")
 def command() -> None:
-    """Describe the cluster and check its health."""
+    """Describe the cluster, check its health, and mark its ZooKeeper as restored."""
 
 
 @command.command("cluster-id")
@@ -63,6 +64,39 @@ def cluster_id(bootstrap_server: str) -> None:
     with cluster(bootstrap_server) as client:
         found = client.metadata([]).cluster_id
     document({"cluster_id": found}, lambda: click.echo(f"Cluster ID: {found}"))
+
+
+@command.command("mark-restored")
+@click.option("--zookeeper", metavar="HOST:PORT[/CHROOT]", help="The brokers' zookeeper.connect.")
+@click.option(
+    "--zookeeper-dir",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="Like --zookeeper, for the data directory of an embedded ZooKeeper that is not running.",
+)
+@click.option(
+    "--zookeeper-config",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="A broker's server.properties, for the address, the TLS and ACL settings and the session timeout.",
+)
+@click.option(
+    "--wait-ms",
+    type=Milliseconds(0),
+    help="How long to wait for the registrations in the backup to expire. The default is 6 s more than "
+    "zookeeper.session.timeout.ms, which is 18 s unless --zookeeper-config sets it.",
+)
+@output_option
+def _mark_restored(
+    zookeeper: str | None, zookeeper_dir: Path | None, zookeeper_config: Path | None, wait_ms: int | None
+) -> None:
+    """Mark ZooKeeper as restored from a backup.
+
+    Run this after each restore, before any broker starts. The controller then ignores the leaders and ISRs of the
+    backup, compares the replicas of each partition, and elects the best log. While a broker runs, the command fails
+    and changes nothing.
+    """
+    from odradek.cli._mark_restored import mark_restored  # the other commands need no ZooKeeper client
+
+    mark_restored(zookeeper, zookeeper_dir, zookeeper_config, wait_ms)
 
 
 @command.command("describe")
@@ -242,6 +276,10 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
                 "text": text,
             }
             for tp, standing, text in waits(picture.metadata)
+        ],
+        "ahead": [
+            {"partition": f"{each.topic}-{each.partition}", "broker": broker, "directory": each.directory}
+            for broker, each in picture._ahead
         ],
         "under_replicated": list(map(str, picture.under_replicated)),
         "under_min_isr": list(map(str, picture.under_min_isr)),

@@ -24,7 +24,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.protocol._replica_tags import MARK, HeldBack, carried
+from odradek.network.protocol._replica_tags import MARK, AheadReplica, HeldBack, carried
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
@@ -37,6 +37,14 @@ _NAMED = 5
 _FORBIDDEN = (
     "no permission for the cluster (CLUSTER_AUTHORIZATION_FAILED); the health check requires Describe on the cluster"
 )
+_AHEAD = {
+    False: "replicas that are ahead of their leaders stay out of the ISR. If ZooKeeper was restored, stop all brokers, "
+    "run `odradek cluster mark-restored` and start them; the best log of each partition then leads, and other records "
+    "are set aside. To keep the leader's records instead, stop the broker and move the directory out of log.dirs",
+    True: "replicas that had no topic id and are ahead of their leaders stay out of the ISR, since they may be of a "
+    "deleted topic. Stop the broker and move the directory out of log.dirs",
+}
+"""By `AheadReplica.is_foreign`."""
 
 
 class Severity(IntEnum):
@@ -107,6 +115,8 @@ class Picture:
     _unscrubbed: list[int] = field(default_factory=list)
     """The brokers that have not checked all their logs yet."""
     _unchecked: list[str] = field(default_factory=list)
+    _ahead: list[tuple[int, AheadReplica]] = field(default_factory=list)
+    """The replicas that stay out of the ISR because they are ahead of their leaders, each with its broker."""
 
     @property
     def partitions(self) -> dict[TopicPartition, PartitionMetadata]:
@@ -197,7 +207,9 @@ def look(client: ClusterClient) -> Picture:
             picture.seen[broker] = frozenset(seen.brokers)
             picture.disks += _disks(client, broker)
             if picture.under_replicated:
-                picture._held_back |= _held_back(client, broker)
+                held_back = _held_back(client, broker)
+                picture._held_back |= {TopicPartition(it.topic, it.partition): it.absent for it in held_back.partitions}
+                picture._ahead += [(broker, each) for each in held_back.ahead]
             asked = DescribeLogDirsRequest(topics=[], include_tiers=True, include_damage=True)
             tiers = client.call_broker(broker, asked, _TIMEOUT_MS)
             answers[broker] = tiers
@@ -261,6 +273,9 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
             f"{counted(len(picture.under_replicated), 'partition')} under-replicated",
             picture.under_replicated,
         )
+    for is_foreign, text in _AHEAD.items():
+        if ahead := [f"{it.directory} on broker {n}" for n, it in picture._ahead if it.is_foreign == is_foreign]:
+            tell(Severity.WARNING, text, ahead)
     if held := picture._held_back:
         absent = sorted({broker for brokers in held.values() for broker in brokers})
         who = f"broker{'s' * (len(absent) > 1)} {', '.join(map(str, absent))}"
@@ -307,10 +322,9 @@ def _disks(client: ClusterClient, broker: int) -> list[Disk]:
     return found
 
 
-def _held_back(client: ClusterClient, broker: int) -> dict[TopicPartition, list[int]]:
+def _held_back(client: ClusterClient, broker: int) -> HeldBack:
     response = client.call_broker(broker, DescribeLogDirsRequest(topics=[], unknown_tags=MARK), _TIMEOUT_MS)
-    found = carried(response, HeldBack) or HeldBack()
-    return {TopicPartition(each.topic, each.partition): each.absent for each in found.partitions}
+    return carried(response, HeldBack) or HeldBack()
 
 
 def _ends(client: ClusterClient, broker: int, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:

@@ -8,7 +8,10 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
-from odradek.broker.replication._replica.state import lasting_doubt
+from odradek.broker.replication._health.last_run import Resumed
+from odradek.broker.replication._replica.events import Started
+from odradek.broker.replication._replica.history import stored_history
+from odradek.broker.replication._replica.state import History, lasting_doubt
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import StorageError
@@ -35,15 +38,15 @@ class Doubts:
         self._logs = logs
         self._partitions = partitions
         self._pending: dict[TopicPartition, Doubt] = {}
+        self._histories: dict[TopicPartition, History] = {}
         self._storing = {path: threading.Lock() for path in logs.log_dirs}
         self._stored_losses: dict[str, set[TopicPartition]] = {}
 
-    def load(
-        self, high_watermarks: HighWatermarkCheckpoints, last_broker_epoch: int | None, snapshot: MetadataSnapshot
-    ) -> None:
+    def load(self, high_watermarks: HighWatermarkCheckpoints, resumed: Resumed, snapshot: MetadataSnapshot) -> None:
         """Before the first LeaderAndIsr. `snapshot` has the partitions that existed when this broker registered."""
         logs = self._logs
-        stopped = {path: read_clean_stop(path, last_broker_epoch) for path in logs.live_log_dirs}
+        self._histories = {log.topic_partition: History.NEWER for log in resumed.newer}
+        stopped = {path: read_clean_stop(path, resumed.last_zxid) for path in logs.live_log_dirs}
         self._stored_losses = {path: read_losses(path) for path in logs.live_log_dirs}
         for topic, partitions in snapshot.topics.items():
             for number, metadata in partitions.items():
@@ -59,8 +62,11 @@ class Doubts:
             if any(tp in lost for lost in self._stored_losses.values()):
                 doubt = Doubt.LOST
             self._pending[tp] = doubt
-            if last_broker_epoch is None and not log.config.remote_storage_enable:  # its manifest has the start
-                log.notes.inherited_start = log.log_start_offset
+            with suppress(StorageError):  # reported: its directory goes offline
+                if (history := stored_history(log)).stays_out:
+                    self._histories[tp] = history
+                if resumed.last_zxid is None and not log.config.remote_storage_enable:  # its manifest has the start
+                    _inherit_start(log)
             if doubt and _is_replicated(snapshot, tp):
                 self._note_gaps(log, has_shrunk=was is not None and was.is_larger_than(log))
             log.notes.as_loaded = None
@@ -77,9 +83,9 @@ class Doubts:
                 found = [Missing(cause, gap) for gap in gaps if gap.start >= start and not overlaps(gap, damage)]
                 change_gaps(log, lambda known: (*known, *found))
 
-    def take(self, tp: TopicPartition) -> Doubt:
+    def take(self, tp: TopicPartition) -> Started:
         """Under the state change lock, when the partition gets its slot or is deleted."""
-        return self._pending.pop(tp, Doubt.NONE)
+        return Started(self._pending.pop(tp, Doubt.NONE), self._histories.pop(tp, History.OWN))
 
     def is_stored_loss_over(self, tp: TopicPartition) -> bool:
         return any(tp in lost for lost in self._stored_losses.values()) and self._doubt_now(tp) is not Doubt.LOST
@@ -107,6 +113,21 @@ class Doubts:
     def _doubt_now(self, tp: TopicPartition) -> Doubt:
         partition = self._partitions.get(tp)
         return self._pending.get(tp, Doubt.UNSURE) if partition is None else lasting_doubt(partition.replica.state)
+
+
+def _inherit_start(log: PartitionLog) -> None:
+    """Kafka and releases before 0.4.0 record no start, but they cut the leader epochs at the one that they serve.
+
+    Files that were lost since, and a changed checkpoint, move the start without the epochs. Only a start inside a
+    segment shows a deletion, since the files before another may have been missing then.
+    """
+    start = log.notes.inherited_start = log.log_start_offset
+    if start != log.leader_epoch_cache.loaded_start:
+        return
+    if start > (log.local.segments.first_base_offset or 0):
+        log.maybe_increment_log_start_offset(start, "the last run has deleted the records before it")
+    else:
+        log.pass_missing_files(start, "the last run began there")
 
 
 def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int) -> Doubt:

@@ -7,16 +7,20 @@ shows that ZooKeeper has gone back.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
 
 from odradek.broker.replication._health.restored import void_older_states
+from odradek.broker.replication._leader.missed_starts import MissedStarts
 from odradek.broker.replication.partition import Partition
 from odradek.controller.zk._registrations import LogEnd, read_registrations, record_stop
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.session import ZkError
 from odradek.log.management._last_run import forget_clean_stop, stop_zxid
 from odradek.log.management.manager import LogManager
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.timer.clock import Clock
 from odradek.timer.worker import Worker
 
@@ -26,22 +30,33 @@ _STOP_MS = 3_000
 """How long a stop waits for ZooKeeper."""
 
 
-def resume(zk: ZkClient, logs: LogManager) -> int | None:
-    """Before the broker registers. Returns the zxid of its last run, or None if that was of another release.
+class Resumed(NamedTuple):
+    broker_epoch: int
+    last_zxid: int | None
+    """That of the broker's last run; None if that was of another release."""
+    newer: list[PartitionLog]
+    """The logs that are newer than states which have stayed in ZooKeeper."""
 
-    Raises `ZkError`.
+
+def resume(zk: ZkClient, logs: LogManager, register: Callable[[], int]) -> Resumed:
+    """Compare the log directories with ZooKeeper, and `register` the broker. Raises `ZkError`.
+
+    The registrations in a backup expire together. The broker has waited for its own, so it then looks once more.
     """
     stops = {path: zxid for path in logs.live_log_dirs if (zxid := stop_zxid(path)) is not None}
     zk.sync()
     last = read_registrations(zk, [logs.broker_id]).get(logs.broker_id)
     later = [path for path, zxid in stops.items() if last is not None and zxid > last.stat.mzxid]
-    void_older_states(zk, logs.broker_id, logs.all_logs(), has_gone_back=bool(later))
+    void = partial(void_older_states, zk, logs.broker_id, has_gone_back=bool(later))
+    newer = void(logs.all_logs(), is_registered=False)
+    broker_epoch = register()
+    newer = void(newer, is_registered=True)
     for path in stops if last is None else later:
         with suppress(OSError):
             forget_clean_stop(path)  # or a start after a kill would take its zxid for another restore
     if last is None:
-        return None
-    return last.broker_epoch if last.broker_epoch in stops.values() else last.stat.mzxid
+        return Resumed(broker_epoch, None, newer)
+    return Resumed(broker_epoch, last.broker_epoch if last.broker_epoch in stops.values() else last.stat.mzxid, newer)
 
 
 class Stop:
@@ -58,13 +73,15 @@ class Stop:
     def zxid(self) -> int:
         return self._broker_epoch() if self._zxid is None else self._zxid
 
-    def record(self, partitions: Iterable[Partition]) -> None:
+    def record(self, partitions: Sequence[Partition], starts: MissedStarts | None) -> None:
         """Takes no lock, since a disk may hang."""
         ends = {each.topic_partition: end for each in partitions if (end := _uncommitted(each)) is not None}
 
         def write() -> None:
             try:
                 self._zxid = record_stop(self._zk, self._broker_id, self._broker_epoch(), ends)
+                if starts is not None:
+                    starts.write(partitions)
             except ZkError as error:
                 logger.warning("cannot record the stop in ZooKeeper: %s", error)
             worker.request_stop()

@@ -8,7 +8,13 @@ from contextlib import suppress
 from functools import partial
 
 from odradek.broker.replication._availability import is_free, when_free
-from odradek.broker.replication._replica.state import awaits_controller, must_describe_log, needs_epoch, resigns
+from odradek.broker.replication._replica.state import (
+    History,
+    awaits_controller,
+    must_describe_log,
+    needs_epoch,
+    resigns,
+)
 from odradek.broker.replication.isr.alter_partition import Channel
 from odradek.broker.replication.partition import Partition
 from odradek.log.errors import StorageError
@@ -18,6 +24,7 @@ from odradek.log.partition._missing import GAPS
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import (
+    AheadReplica,
     Doubt,
     EpochStart,
     EpochWish,
@@ -52,6 +59,17 @@ def reports_of(broker_epoch: int, asked: Iterable[Partition]) -> Reports:
     return reports
 
 
+def ahead_replicas(partitions: Iterable[Partition]) -> list[AheadReplica]:
+    """For `odradek cluster health`."""
+    found = []
+    for partition in partitions:
+        log, history, (topic, number) = partition.log, partition.replica.state.history, partition.topic_partition
+        if log is not None and history.stays_out:
+            is_foreign = history is History.FOREIGN
+            found.append(AheadReplica(topic=topic, partition=number, directory=log.directory, is_foreign=is_foreign))
+    return found
+
+
 def add_reports(reports: Reports, more: Reports) -> None:
     reports.replicas += more.replicas
     reports.topics += more.topics
@@ -64,6 +82,7 @@ def _report(partition: Partition) -> Report:
     report.resigns = resigns(own)
     if log is None:
         return report
+    report.is_newer, report.is_ahead = own.history is History.NEWER, own.history.stays_out
     start, end = log.log_start_offset, log.log_end_offset
     if log.gap_offset is not None and log.gap_offset >= partition.environment.log_manager.first_dirty_offset(log):
         end = log.gap_offset

@@ -116,7 +116,7 @@ def _release_eligible(partition: Partition) -> None:
 def _check_front(partition: Partition) -> None:
     """A leader whose log start is not recorded yields to an ISR member that has earlier records."""
     log = partition.leader_log()
-    if log is None or log.recorded_start == log.log_start_offset:
+    if log is None or log.deleted_below == log.log_start_offset:
         return
     with partition.lock:
         own, followers = partition.replica.state, partition.remote_replicas

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import NamedTuple
 
-from odradek.broker.replication._replica.state import Disk, StoreWait
+from odradek.broker.replication._replica.state import Disk, History, StoreWait
 from odradek.network.protocol._replica_tags import Doubt, Guidance
 
 
@@ -25,6 +25,7 @@ class Started(NamedTuple):
     """With what the broker's start has found."""
 
     doubt: Doubt
+    history: History = History.OWN
 
 
 class Told(NamedTuple):
@@ -86,6 +87,12 @@ class Disputes(NamedTuple):
     offset: int
 
 
+class HistoryFound(NamedTuple):
+    """The log has adopted its topic id, or has been compared with the leader's."""
+
+    history: History
+
+
 class Fetched(NamedTuple):
     """It has appended records of a leader."""
 
@@ -120,5 +127,5 @@ class AppendsFenced(NamedTuple):
 
 Event = (
     Started | Told | Leads | Follows | LeaderGone | Cleared | IsrChanged | IsrCommitted | LostRecords | DamageFound
-    | Disputes | Fetched | StoreCompared | StoreAdopted | EpochNeeded | DiskChanged | AppendsFenced
+    | Disputes | HistoryFound | Fetched | StoreCompared | StoreAdopted | EpochNeeded | DiskChanged | AppendsFenced
 )  # fmt: skip

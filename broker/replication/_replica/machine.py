@@ -17,6 +17,7 @@ from odradek.broker.replication._replica.acknowledged import Acknowledged
 from odradek.broker.replication._replica.events import Event, Finding
 from odradek.broker.replication._replica.state import (
     Dispute,
+    History,
     Membership,
     ReplicaState,
     Role,
@@ -37,6 +38,8 @@ def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
         unclean_epoch=max(state.unclean_epoch, told.guidance.unclean_epoch),
         doubt=found.get(told.finding, state.doubt),
     )
+    if told.guidance.is_restored and state.history is not History.FOREIGN:
+        state = state._replace(history=History.UNPROVEN)
     return _with_membership(state, is_in_isr=told.is_in_isr, is_leader=told.is_leader)
 
 
@@ -67,7 +70,7 @@ def _take_over(state: ReplicaState, leads: events.Leads) -> ReplicaState:
         wait = StoreWait.BRIEF if leads.may_be_stored and wait is StoreWait.UNTIL_COMPARED else StoreWait.NONE
     elif leads.has_records and state.unclean_epoch == leads.leader_epoch:
         wait = min(wait, StoreWait.BRIEF)
-    return state._replace(doubt=Doubt.NONE, store_wait=wait, led_from=leads.end_offset)
+    return state._replace(doubt=Doubt.NONE, history=History.OWN, store_wait=wait, led_from=leads.end_offset)
 
 
 def _needed_wait(state: ReplicaState) -> StoreWait:
@@ -84,6 +87,16 @@ def _step_down(state: ReplicaState, gone: events.LeaderGone) -> ReplicaState:
 
 def _lose(state: ReplicaState, _: object) -> ReplicaState:
     return state._replace(doubt=Doubt.LOST)
+
+
+def _with_history(state: ReplicaState, found: events.HistoryFound | events.Started) -> ReplicaState:
+    """A log that stays out of the ISR is in doubt, so that it resigns from one."""
+    doubt = state.doubt or (Doubt.UNSURE if found.history.stays_out else Doubt.NONE)
+    return state._replace(history=found.history, doubt=doubt, dispute=None)
+
+
+def _start(state: ReplicaState, started: events.Started) -> ReplicaState:
+    return _with_history(state._replace(doubt=started.doubt), started)
 
 
 Row = dict[type, tuple[Role, Callable[[ReplicaState, Any], ReplicaState]]]
@@ -107,12 +120,13 @@ def _row(role: Role, own: dict[type, Callable[[ReplicaState, Any], ReplicaState]
 
 
 TABLE: dict[Role, Row] = {
-    Role.NONE: _row(Role.NONE, {events.Started: lambda state, event: state._replace(doubt=event.doubt)}),
+    Role.NONE: _row(Role.NONE, {events.Started: _start, events.HistoryFound: _with_history}),
     Role.CANDIDATE: _row(Role.CANDIDATE, {}),
     Role.FOLLOWER: _row(
         Role.FOLLOWER,
         {
             events.Disputes: lambda state, event: state._replace(dispute=Dispute(*event)),
+            events.HistoryFound: _with_history,
             events.Fetched: lambda state, _: state._replace(store_wait=StoreWait.NONE),
         },
     ),

@@ -50,6 +50,24 @@ class StoreWait(IntEnum):
     UNTIL_COMPARED = 3
 
 
+class History(Enum):
+    """Whether the leader epochs of a log are the partition's. A restore of ZooKeeper, or another topic, reuses them."""
+
+    OWN = auto()
+    UNPROVEN = auto()
+    """The log has adopted its topic id, or was compared after a restore. It gives up what differs from its leader's."""
+    NEWER = auto()
+    """The log shows that ZooKeeper has gone back, but the partition had a leader, whose state no replica may void."""
+    AHEAD = auto()
+    """It has records that would beat those of its leader. It stays as it is until the replicas are compared."""
+    FOREIGN = auto()
+    """It had no topic id, and later leader epochs than the partition. It stays as it is until it is removed."""
+
+    @property
+    def stays_out(self) -> bool:
+        return self in (History.AHEAD, History.FOREIGN)
+
+
 class Dispute(NamedTuple):
     """`leader` lacks committed records that this replica has from `offset` on."""
 
@@ -65,6 +83,7 @@ class ReplicaState(NamedTuple):
     doubt: Doubt = Doubt.NONE
     store_wait: StoreWait = StoreWait.ONE_ATTEMPT
     dispute: Dispute | None = None
+    history: History = History.OWN
 
     # What the controller has said.
     leader_epoch: int = -1
@@ -96,7 +115,7 @@ def awaits_store(state: ReplicaState) -> bool:
 
 
 def may_serve(state: ReplicaState) -> bool:
-    return state.disk is not Disk.FAILED and not awaits_store(state)
+    return state.disk is not Disk.FAILED and not awaits_store(state) and not state.history.stays_out
 
 
 def may_lead(state: ReplicaState) -> bool:

@@ -43,21 +43,24 @@ class Truncation:
 
     def truncate(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:
         """Cut the log at `offset`; False if it keeps its records and waits for another leader."""
-        tp, high_watermark = partition.topic_partition, log.high_watermark
-        if max(offset, log.log_start_offset) >= high_watermark:
+        if max(offset, log.log_start_offset) >= log.high_watermark:
             self._cut_above_high_watermark(partition, log, offset)
             return True
         if self.disputes(partition, log, offset, leader_high_watermark):
             return False
+        self.give_up(partition, log, offset)
+        return True
+
+    def give_up(self, partition: Partition, log: PartitionLog, offset: int) -> None:
+        """Set aside the records from `offset` on, which may have been committed."""
         logger.error(
-            "%s: truncating to %d, below the high watermark %d: leader %s lacks these committed records, so they are "
+            "%s: truncating to %d, with the high watermark at %d: leader %s lacks these committed records, so they are "
             "set aside in .salvaged files in %s",
-            tp, offset, high_watermark, partition.leader_id, log.directory,
+            partition.topic_partition, offset, log.high_watermark, partition.leader_id, log.directory,
         )  # fmt: skip
         self.lose(partition)
         self.on_set_aside(log.log_end_offset - max(offset, log.log_start_offset))
-        partition.truncate_to(offset, salvages=True)
-        return True
+        partition.truncate_to(offset, salvages=True, is_committed=True)
 
     def _cut_above_high_watermark(self, partition: Partition, log: PartitionLog, offset: int) -> None:
         """A high watermark lags, after a crash by seconds. Only a complete leader shows that nothing was committed."""
@@ -66,7 +69,8 @@ class Truncation:
         is_unclean = own.guidance.unclean_epoch > (log.leader_epoch_cache.epoch_at(offset) or 0)
         is_proven = own.guidance.is_guarded and log.config.min_insync_replicas > 1
         salvages = count > 0 and (is_unclean or (own.doubt is not Doubt.NONE and not is_proven))
-        if count > 0 and offset < partition.replica.acknowledged.exposed_end:
+        is_exposed = offset < partition.replica.acknowledged.exposed_end
+        if count > 0 and is_exposed:
             logger.error(
                 "%s: truncating from %d to %d: leader %s lacks these records, which were acknowledged below "
                 "min.insync.replicas, so they are set aside in .salvaged files in %s",
@@ -84,7 +88,7 @@ class Truncation:
                 self.on_set_aside(count)
         elif offset < end:
             logger.info("%s: truncating from %d to %d", tp, end, offset)
-        partition.truncate_to(offset, salvages=salvages)
+        partition.truncate_to(offset, salvages=salvages, is_committed=salvages and (is_unclean or is_exposed))
 
     def disputes(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:
         own = partition.replica.state

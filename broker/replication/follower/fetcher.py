@@ -21,10 +21,11 @@ from typing import TypeVar
 from odradek.broker.config.versions import MetadataVersion
 from odradek.broker.replication._availability import can_follow
 from odradek.broker.replication._repair.peers import NO_ANSWER
-from odradek.broker.replication._replica.state import may_fetch
+from odradek.broker.replication._replica.state import History, may_fetch
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
 from odradek.broker.replication.follower._deletions import Deletions
+from odradek.broker.replication.follower._histories import Histories, ReadBatches
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
@@ -91,6 +92,7 @@ class FollowerSide:
     report: Callable[[Partition], None] = lambda partition: None
     on_set_aside: Callable[[int], None] = lambda offsets: None
     ask: Callable[[Partition, int], LogSummary | None] = lambda partition, broker: None
+    read: ReadBatches = lambda partition, broker, offsets: ()
 
 
 class ReplicaFetcher:
@@ -120,6 +122,7 @@ class ReplicaFetcher:
         self._truncation = Truncation(leader, side.report, side.on_set_aside)
         self._cuts = FollowerCuts(self._truncation)
         self._deletions = Deletions(side.ask, self._truncation)
+        self._histories = Histories(side.read, self._truncation)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._failed = failed
         self._clock = clock
@@ -181,9 +184,10 @@ class ReplicaFetcher:
                 held = self._states.get(tp)
                 if held is not None and held.current_leader_epoch == initial.current_leader_epoch:
                     continue
-                log = self._partitions.get_log(tp)
+                partition, log = self._partition(tp)
                 latest = None if log is None else log.latest_epoch
-                compares = log is not None and is_questionable(log)
+                is_own = partition is None or partition.replica.state.history is History.OWN
+                compares = log is not None and (is_questionable(log) or not is_own)
                 self._states[tp] = PartitionFetchState(
                     initial.topic_id,
                     initial.init_offset,
@@ -292,7 +296,15 @@ class ReplicaFetcher:
             self._mark_failed(tp)
             return
         truncations = partition.truncations
-        if not self._cuts.restore(partition, log, leader_start):
+        may_follow = self._histories.compare(partition, log)
+        if partition.replica.state.history.stays_out:
+            logger.error(
+                "%s: the log in %s is ahead of that of leader %s, so it keeps its files and stays out of the ISR; "
+                "`odradek cluster health` names the remedy",
+                tp, log.directory, partition.leader_id,
+            )  # fmt: skip
+            self._mark_failed(tp)
+        elif not (may_follow and self._cuts.restore(partition, partition.log or log, leader_start)):
             self._delay(tp)
         elif partition.truncations != truncations:
             log = partition.log or log
@@ -310,13 +322,21 @@ class ReplicaFetcher:
         target = truncation_target(log, state.fetch_offset, leader)
         is_cut = False
         with self._asking_leader(tp, state.current_leader_epoch):
-            is_cut = self._truncation.truncate(partition, log, target.offset, leader_high_watermark)
+            is_cut = self._cut(partition, log, target.offset, leader_high_watermark)
         if not is_cut:
             self._delay(tp)
             return
         done = target.completed or self._truncates_on_fetch
         log, phase = partition.log or log, ReplicaState.FETCHING if done else ReplicaState.TRUNCATING
         self._restart_at(tp, state, log, min(target.offset, log.log_end_offset), state.lag, phase)
+
+    def _cut(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:
+        """False if the log keeps its records for now."""
+        if self._histories.finds_reused_epoch(partition, log, offset):
+            tp = partition.topic_partition
+            self._states.put_last(tp, self._states[tp].with_(state=_COMPARING))
+            return False
+        return self._truncation.truncate(partition, log, offset, leader_high_watermark)
 
     # ------------------------------------------------------------------ fetching
 
@@ -444,6 +464,7 @@ class ReplicaFetcher:
             after = log.update_high_watermark(answer.high_watermark) if answer.high_watermark != before else before
             if answer.log_start_offset > log.deleted_below:
                 log.maybe_increment_log_start_offset(answer.log_start_offset, "leader offset increment")
+                log.store_start_soon()
         if after != before:
             self._moved_high_watermarks.append(tp)
         lag = answer.high_watermark - next_offset if answer.high_watermark > next_offset else 0
@@ -478,7 +499,7 @@ class ReplicaFetcher:
             leader_end = self._leader.offset(tp, LATEST, epoch)
             if leader_end < log.log_end_offset:
                 end = log.log_end_offset
-                if not self._truncation.truncate(partition, log, leader_end, -1):
+                if not self._cut(partition, log, leader_end, -1):
                     self._delay(tp)
                     return
                 logger.warning(

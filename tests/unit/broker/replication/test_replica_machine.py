@@ -13,6 +13,7 @@ from odradek.broker.replication._replica.state import (
     UNGUARDED,
     Disk,
     Dispute,
+    History,
     Membership,
     ReplicaState,
     Role,
@@ -27,13 +28,17 @@ from odradek.network.protocol._replica_tags import Doubt, Guidance
 
 EPOCH, BOTH = 5, (False, True)
 STATES = [
-    ReplicaState(role, disk, doubt, wait, dispute, EPOCH, membership, guidance)
+    ReplicaState(role, disk, doubt, wait, dispute, History.OWN, EPOCH, membership, guidance)
     for role, disk, doubt, wait, dispute, membership, guidance in product(
         Role, Disk, Doubt, StoreWait, (None, Dispute(2, 7)), Membership, (GUARDED, UNGUARDED)
     )
 ]
+STATES += [ReplicaState(role, doubt=Doubt.UNSURE, history=history) for role, history in product(Role, History)]
+RESTORED = Guidance(is_restored=True)
 EVENTS = [
-    *map(e.Started, Doubt),
+    *(e.Started(*each) for each in product(Doubt, History)),
+    *map(e.HistoryFound, History),
+    e.Told(EPOCH + 1, RESTORED, False),
     *(e.Told(EPOCH + 1, GUARDED, *each) for each in product(BOTH, BOTH, e.Finding)),
     *(e.Leads(EPOCH, 9, *each) for each in product(BOTH, repeat=4)),
     *(e.IsrChanged(*each) for each in product((EPOCH - 1, EPOCH), BOTH)),
@@ -45,9 +50,10 @@ EVENTS = [
 ]
 ROLES = {e.Leads: Role.LEADER, e.Follows: Role.FOLLOWER, e.LeaderGone: Role.CANDIDATE, e.Cleared: Role.NONE}
 MAY_CHANGE = {
-    e.Started: "doubt",
-    e.Told: "leader_epoch guidance unclean_epoch doubt membership store_wait",
-    e.Leads: "role doubt store_wait dispute has_eligible unclean_epoch led_from led_up_to",
+    e.Started: "doubt history dispute",
+    e.HistoryFound: "doubt history dispute",
+    e.Told: "leader_epoch guidance unclean_epoch doubt membership store_wait history",
+    e.Leads: "role doubt store_wait dispute has_eligible unclean_epoch led_from led_up_to history",
     e.Follows: "role dispute led_up_to",
     e.LeaderGone: "role led_up_to",
     e.Cleared: "role membership dispute",
@@ -147,3 +153,11 @@ def test_a_leader_that_is_elected_again_without_having_stepped_down_goes_on_serv
     """It was told to follow a broker that it did not know to be alive. No store would end a wait that began now."""
     leading = (e.Told(1, GUARDED, True, True), e.Leads(1, 9), e.DamageFound())
     assert may_serve(after(*leading, e.Told(2, GUARDED, False), e.Told(3, GUARDED, True, True), e.Leads(3, 9)))
+
+
+@pytest.mark.parametrize("history", History)
+def test_a_comparison_after_a_restore_takes_in_every_log_but_another_topics(history):
+    started = after(e.Started(Doubt.NONE, history), e.Told(EPOCH, GUARDED, True), e.Follows())
+    assert (started.history, may_serve(started), may_lead(started)) == (history, *[not history.stays_out] * 2)
+    compared = transition(started, e.Told(EPOCH + 1_000, RESTORED, True))
+    assert compared.history is (History.FOREIGN if history is History.FOREIGN else History.UNPROVEN)

@@ -1,0 +1,80 @@
+"""Tells ZooKeeper of the deletions that an absent replica has missed, since that replica may be the next leader.
+
+While all replicas follow, nothing is written.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Iterable
+
+from odradek.broker.replication.partition import Partition
+from odradek.controller.zk._log_starts import LogStart, write_starts
+from odradek.controller.zk.access import ZnodeAccess
+from odradek.controller.zk.session import ZkError
+from odradek.log.topic_partition import TopicPartition
+from odradek.timer.executor import Executor
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+
+class MissedStarts:
+    """Thread-safe. It takes no lock of a partition, since a disk may hang."""
+
+    def __init__(self, zk: ZnodeAccess, executor: Executor) -> None:
+        self._zk = zk
+        self._executor = executor
+        self._lock = threading.Lock()
+        self._due: dict[TopicPartition, LogStart] = {}
+        self._is_writing = False
+
+    def look_at(self, partitions: Iterable[Partition]) -> None:
+        """Has their missed starts written soon, and those that could not be written before. Does not block."""
+        self._note(partitions)
+        with self._lock:
+            if self._is_writing or not self._due:
+                return
+            self._is_writing = True
+        self._executor.submit(self._write_in_background)
+
+    def write(self, partitions: Iterable[Partition]) -> None:
+        """The same, but it waits for ZooKeeper. Raises `ZkError`."""
+        self._note(partitions)
+        while True:
+            with self._lock:
+                if not (starts := dict(self._due)):
+                    self._is_writing = False
+                    return
+            changed = set(write_starts(self._zk, starts))
+            with self._lock:
+                self._due = {tp: start for tp, start in self._due.items() if tp in changed or starts.get(tp) != start}
+
+    def shutdown(self) -> None:
+        self._executor.shutdown(0)
+
+    def _note(self, partitions: Iterable[Partition]) -> None:
+        found = {each.topic_partition: start for each in partitions if (start := _newly_missed(each)) is not None}
+        with self._lock:
+            self._due |= found
+
+    def _write_in_background(self) -> None:
+        try:
+            self.write(())
+        except ZkError as error:
+            logger.info("cannot record log start offsets in ZooKeeper, will retry: %s", error)
+            with self._lock:
+                self._is_writing = False
+
+
+def _newly_missed(partition: Partition) -> LogStart | None:
+    """A live ISR member that is behind gets the start with its next fetch."""
+    log, isr = partition.leader_log(), partition.isr_state.isr
+    if log is None or log.topic_id is None or (start := log.deleted_below) <= log.notes.shared_start:
+        return None
+    # Lock-free: `list` copies a dictionary's items in one step.
+    behind = [broker for broker, each in list(partition.remote_replicas.items()) if each.log_start_offset < start]
+    is_missed = any(broker not in isr or not partition.environment.is_alive(broker) for broker in behind)
+    if is_missed or not behind:
+        log.notes.shared_start = start
+    return LogStart(log.topic_id, partition.leader_epoch, start) if is_missed else None

@@ -1,0 +1,115 @@
+"""What a follower does whose leader epochs may not be its leader's: see `History`.
+
+An epoch that both logs have proves nothing then, so the follower also compares its last batch of that epoch.
+
+| the follower's log                                                | the follower                                  |
+|-------------------------------------------------------------------|-----------------------------------------------|
+| is `NEWER`, and continues the leader's                            | keeps it, and asks for a comparison of all    |
+| is `NEWER`, and both go on; the leader's in no later epoch        | keeps it, and stays out of the ISR            |
+| has other batches than the leader's in the same epoch             | sets them aside, and truncates                |
+| is `UNPROVEN`, and no batch shows that it is this topic's         | disputes no leader, and sets aside instead    |
+| otherwise                                                         | follows like any other (`_truncation.py`)     |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.history import ends_after
+from odradek.broker.replication._replica.state import History
+from odradek.broker.replication.follower._truncation import Truncation
+from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.results import EpochEndOffset
+from odradek.log.errors import CorruptRecordError
+from odradek.log.partition._inspection import stored_batch
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records._stored_checks import shows_compaction
+from odradek.log.records.batch import RecordBatch
+from odradek.network.protocol.errors import ApiError
+
+ReadBatches = Callable[[Partition, int, range], Iterable[object]]
+"""The batches that a broker has for some offsets of a partition."""
+_LATEST = -1
+
+
+@dataclass(frozen=True, slots=True)
+class Histories:
+    """Used under the fetcher's lock. Methods raise what the leader and the log raise."""
+
+    read: ReadBatches
+    truncation: Truncation
+
+    def compare(self, partition: Partition, log: PartitionLog) -> bool:
+        """Whether the follower may fetch. If not, it has disputed its leader, or its history says that it stays out."""
+        history = partition.replica.state.history
+        if history is History.OWN or history.stays_out:
+            return history is History.OWN
+        own_end = log.log_end_offset
+        later = (each.start_offset for each in log.leader_epoch_cache.entries if each.epoch > partition.leader_epoch)
+        by_epochs = self.truncation.common_end(partition, log, next(later, own_end))
+        end, is_shown = self._shared_end(partition, log, by_epochs)
+        if history is History.NEWER and end < own_end:
+            leader_end = self.truncation.leader.offset(partition.topic_partition, _LATEST, partition.leader_epoch)
+            if self.truncation.disputes(partition, log, end, leader_end):
+                return False
+            if self._outranks(partition, log, leader_end):
+                partition.replica.take(events.HistoryFound(History.AHEAD))
+                partition.tidy_marker()
+                self.truncation.report(partition)
+                return False
+        if end < by_epochs or (history is History.UNPROVEN and not is_shown and end < log.high_watermark):
+            self.truncation.give_up(partition, log, end)
+        partition.replica.take(events.HistoryFound(History.OWN))
+        return True
+
+    def finds_reused_epoch(self, partition: Partition, log: PartitionLog, offset: int) -> bool:
+        """Before a truncation to `offset`. True if that would take committed records and leave differing ones.
+
+        Only a restore of ZooKeeper explains that. The log is then `NEWER`, and has to be compared.
+        """
+        if not log.log_start_offset < offset < log.high_watermark:
+            return False
+        end = self.truncation.common_end(partition, log, offset)
+        if end <= log.log_start_offset or self._has_same_batch(partition, log, end - 1) is not False:
+            return False
+        partition.replica.take(events.HistoryFound(History.NEWER))
+        return True
+
+    def _shared_end(self, partition: Partition, log: PartitionLog, end: int) -> tuple[int, bool]:
+        """`end`, lowered past the epochs whose last batch differs; and whether a batch is known to be the same."""
+        while end > 0:
+            is_same = self._has_same_batch(partition, log, end - 1)
+            if is_same is not False:
+                return end, is_same is True
+            start = max(
+                (each.start_offset for each in log.leader_epoch_cache.entries if each.start_offset < end), default=0
+            )
+            end = self.truncation.common_end(partition, log, start) if start > log.log_start_offset else 0
+        return 0, False
+
+    def _has_same_batch(self, partition: Partition, log: PartitionLog, offset: int) -> bool | None:
+        """None if either log has no committed batch there as its producer sent it."""
+        own = log.reading(lambda: stored_batch(log.local.segments, offset))
+        if own is None or shows_compaction(own, min(offset, own.base_offset)):
+            return None
+        try:
+            [theirs] = self.read(partition, partition.leader_id or 0, range(offset, offset + 1)) or [None]
+        except (ApiError, CorruptRecordError):
+            return None
+        if not isinstance(theirs, RecordBatch) or shows_compaction(theirs, min(offset, theirs.base_offset)):
+            return None
+        if not (own.record_count and theirs.record_count):
+            return None  # the offsets were given up
+        return (own.base_offset, own.crc) == (theirs.base_offset, theirs.crc)
+
+    def _outranks(self, partition: Partition, log: PartitionLog, leader_end: int) -> bool:
+        """Whether the leader has no record of a later epoch than the last one here."""
+        tp, epoch = partition.topic_partition, partition.leader_epoch
+        if ends_after(log, epoch):
+            return True
+        answer = self.truncation.leader.epoch_end_offsets({tp: (epoch, min(epoch, log.latest_epoch or 0))})[tp]
+        if not isinstance(answer, EpochEndOffset):
+            raise ApiError(answer)
+        return answer.end_offset >= leader_end

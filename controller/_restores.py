@@ -1,0 +1,69 @@
+"""Voids the partition states of a ZooKeeper that has gone back to a backup. Event thread only.
+
+A voided partition has no leader until its replicas have been compared (`_eligibility.py`).
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+
+from odradek.controller._eligibility import voided
+from odradek.controller.core import ControllerCore
+from odradek.controller.state_writes import write_states
+from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
+from odradek.controller.zk._restore_mark import RESTORE_MARK
+from odradek.controller.zk.ops import Code, Delete
+from odradek.controller.zk.payloads import PartitionState
+from odradek.log.topic_partition import TopicPartition
+from odradek.timer.plurals import counted
+
+logger = logging.getLogger("controller.controller")
+
+
+def void_declared(core: ControllerCore, written: Mapping[TopicPartition, int]) -> Mapping[TopicPartition, int]:
+    """For a new controller, before it tells any broker: void the states that are older than an operator's mark.
+
+    `written` has the zxid of the last write of each state; the result has those that stay. A voided state is newer
+    than the mark, so the next controller continues where a crash has interrupted this.
+    """
+    if (mark := core.zk.read(RESTORE_MARK)) is None:
+        return written
+    older = {partition for partition, zxid in written.items() if zxid < mark[1].mzxid}
+    _void(core, older, "ZooKeeper is marked as restored")
+    core.zk.fenced([Delete(RESTORE_MARK)], core.fence)
+    return {partition: zxid for partition, zxid in written.items() if partition not in older}
+
+
+def void_reported(core: ControllerCore, broker: int, partitions: Collection[TopicPartition]) -> None:
+    """`broker` has reported that its logs are newer than these states. The replicas are told, and report again."""
+    context = core.context
+    _void(core, partitions, f"ZooKeeper is older than the data of broker {broker}")
+    core.partitions.change([each for each in partitions if each not in context.without_leader], PartitionStatus.OFFLINE)
+    replicas = [PartitionReplica(each, other) for each in partitions for other in sorted(context.online_replicas(each))]
+    core.replicas.change(replicas, ReplicaStatus.ONLINE)
+
+
+def _void(core: ControllerCore, partitions: Collection[TopicPartition], reason: str) -> None:
+    context, left = core.context, sorted(partitions)
+    if left:
+        logger.warning(
+            "%s; %s will get a leader by a comparison of the replicas", reason, counted(len(left), "partition")
+        )
+    while left:
+        states = {each: replace(context.leadership[each], controller_epoch=context.epoch) for each in left}
+        writes = {each: voided(state, state.leader_epoch) for each, state in states.items()}
+        changed = []
+        for partition, result in write_states(context, core.zk, writes).items():
+            context.ballots.reports.pop(partition, None)
+            if isinstance(result, PartitionState):
+                context.set_leadership(partition, result)
+            elif result is Code.BAD_VERSION:
+                changed.append(partition)
+            else:
+                logger.error("Could not write the state of partition %s: %s", partition, result.name)
+        found = core.zk.partition_states(changed)
+        for partition, state in found.items():
+            context.set_leadership(partition, state)
+        left = [partition for partition, state in found.items() if not state.eligibility.is_restored]

@@ -1,0 +1,47 @@
+"""The ZooKeeper session of a command that works while no broker runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from odradek.broker.config.kafka_config import KafkaConfig, read_properties
+from odradek.broker.config.keys import ConfigError
+from odradek.broker.security._zookeeper_options import session_options
+from odradek.client.errors import CommandError
+from odradek.controller.zk.access import ControllerMovedError
+from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.embedded import snapshots
+from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.controller.zk.payloads import PayloadError
+from odradek.controller.zk.session import ConnectTimeoutError, ZkError
+from odradek.dev._socket_zookeeper import SocketZooKeeper
+
+FAILURES = (ConfigError, ConnectTimeoutError, ControllerMovedError, PayloadError, ValueError, ZkError)
+"""What `connected` and the requests of its client raise, besides `CommandError`."""
+_UNUSED_ADDRESS = "127.0.0.1:2181"
+"""The connect string of a session on a Unix socket, which never connects to it."""
+
+
+@contextmanager
+def connected(
+    connect: str | None, directory: Path | None, config_file: Path | None
+) -> Iterator[tuple[ZkClient, KafkaConfig]]:
+    """With neither `connect` nor `directory`, the address is that in the broker's `config_file`."""
+    with ExitStack() as stack:
+        given, socket_path = _UNUSED_ADDRESS if directory is not None else connect, None
+        config = KafkaConfig(read_properties(config_file, {} if given is None else {"zookeeper.connect": given}))
+        if directory is not None:
+            if (directory / "zookeeper").is_dir():  # the data directory of `odradek dev`
+                directory /= "zookeeper"
+            # The server would create a store here, or import the Java server's.
+            if not any(snapshots.files(directory, kind) for kind in ("log", "snapshot")):
+                raise CommandError(f"{directory} has no data of the embedded ZooKeeper")
+            server = SocketZooKeeper(directory, CommandError)
+            stack.callback(server.stop)
+            socket_path = server.socket_path
+        session = KazooSession(config.get_str("zookeeper.connect"), socket_path=socket_path, **session_options(config))
+        session.start()
+        stack.callback(session.close)
+        yield ZkClient(session), config
