@@ -61,6 +61,7 @@ class Elections:
 
     def doubt(self, broker: SimBroker) -> None:
         """It was killed, or another release has run on its files."""
+        self._replicas.doubt(broker)
         for watch in self._watches.values():
             watch.in_doubt[broker.id] = self.cluster.runtime.now_ms()
             if watch.last_leader == broker.id:

@@ -156,11 +156,8 @@ class Machines:
                 runtime.resume(client.process)
 
     def _run_earlier_release(self, broker: SimBroker) -> None:
-        """Before an upgrade there are only Kafka's files. After a rollback the others are stale, or removed.
-
-        Without its record of a later start, a log could not be told from one that has lost its first segments.
-        """
-        is_rollback = self.rng.random() < 0.5 or self._replicas.starts_later(broker)
+        """Before an upgrade there are only Kafka's files. After a rollback the others are stale, or removed."""
+        is_rollback = self.rng.random() < 0.5
         self.cluster.note(f"an earlier release has run on {broker.host}{', after this one' if is_rollback else ''}")
         self._counts["rollbacks" if is_rollback else "upgrades"] += 1
 
@@ -183,6 +180,7 @@ class Machines:
         self._elections.forget_promises()
         for topic in self._replicas.topics.values():
             self._replicas.of[broker.id, topic].alone.clear()
+            self._replicas.of[broker.id, topic].has_had_other_release = True
 
     def _shuffled(self) -> list[SimBroker]:
         return self.rng.sample(list(self.cluster.brokers.values()), len(self.cluster.brokers))

@@ -18,7 +18,6 @@ from tests.simulation.real.brokers import Cluster, SimBroker
 from tests.simulation.real.disk import path_of_file
 from tests.support.batches import iter_batches
 
-_RETENTION = "cleanup.policy", "retention.ms", "retention.bytes"
 _ALARMS = "DamagedRangesFoundPerSec", "DamagedRangesRepairedPerSec", "FilesRebuiltPerSec"
 
 
@@ -31,8 +30,12 @@ class Replica:
     last: Batch | None = None
     reached: int = 0
     """Its highest high watermark."""
-    start: int = 0
-    """Its log start offset, as last seen."""
+    appended_ms: int = 0
+    """When it has last appended a batch, by the wall clock. After a kill, only that batch's timestamps can tell."""
+    was_away: bool = False
+    """For longer than `delete.retention.ms`, and it has not been in the ISR since."""
+    has_had_other_release: bool = False
+    """Such a release keeps no record of the tombstones that it removes."""
     set_aside: set[Batch] = field(default_factory=set)
     alone: list[Batch] = field(default_factory=list)
     """What it has appended as a leader below `min.insync.replicas`."""
@@ -83,15 +86,6 @@ class Replicas:
         self._follow_high_watermarks()
         self._read_salvaged()
 
-    def starts_later(self, broker: SimBroker) -> bool:
-        """Than another replica, for a reason that the topic's present config does not show."""
-        for topic in self.topics.values():
-            earliest = min(self.of[each, topic].start for each in topic.replicas)
-            has_changed = any(len(topic.settings[each]) > 1 for each in _RETENTION)
-            if self.of[broker.id, topic].start > earliest and (has_changed or topic.deleted_below > earliest):
-                return True
-        return False
-
     def check_metrics(self) -> None:
         for broker in self.cluster.brokers.values():
             for name in _ALARMS:
@@ -118,7 +112,7 @@ class Replicas:
                 if broker.serving and replica.last is not None:  # it was reassigned
                     self.of[number, topic] = Replica()
                 continue
-            replica.reached, replica.start = max(replica.reached, log.high_watermark), log.log_start_offset
+            replica.reached = max(replica.reached, log.high_watermark)
             while topic.end < log.high_watermark:
                 if topic.end not in replica.written:
                     what = f"{topic} on {broker.host} commits up to {log.high_watermark} without offset {topic.end}"
@@ -136,6 +130,8 @@ class Replicas:
             if replica.last is not None and batch.base < replica.last.end:
                 self._check_cut(broker, topic, batch)
             replica.written[batch.base] = replica.last = batch
+            replica.was_away = self._was_away(broker, topic) and broker.id not in self.cluster.state_of(topic.tp).isr
+            replica.appended_ms = self._wall_ms()
             if batch.is_below_min_isr and batch.leader == broker.id:
                 replica.alone.append(batch)
 
@@ -151,7 +147,7 @@ class Replicas:
         replica = self.of[broker.id, topic]
         self._counts["truncations"] += 1
         if following.base < replica.reached:
-            if not self._has_missed_removal(broker, topic):
+            if not self._may_copy_again(broker, topic):
                 what = f"{broker.host} had {topic} committed up to {replica.reached}, and fetches {following} again"
                 raise InvariantBroken(Invariant.NO_SECOND_COPY, what)
             self._counts["copies after a missed removal"] += 1
@@ -166,10 +162,28 @@ class Replicas:
                 what = f"{broker.host} cuts {batch} from {topic} without a {lacking}"
                 raise InvariantBroken(Invariant.CUTS_SET_ASIDE, what)
 
+    def _may_copy_again(self, broker: SimBroker, topic: Topic) -> bool:
+        """It has missed a removal, or was away for long enough to miss one that its leader cannot rule out."""
+        leader = self.of.get((self.cluster.state_of(topic.tp).leader, topic))
+        is_unknown = topic.may_be_compacted and leader is not None and leader.has_had_other_release
+        return (is_unknown and self._was_away(broker, topic)) or self._has_missed_removal(broker, topic)
+
+    def _was_away(self, broker: SimBroker, topic: Topic) -> bool:
+        replica, retention_ms = self.of[broker.id, topic], min(map(int, topic.settings["delete.retention.ms"]))
+        return replica.was_away or 0 < replica.appended_ms <= self._wall_ms() - retention_ms
+
+    def doubt(self, broker: SimBroker) -> None:
+        """It was killed, or another release has run on its files. For all that it knows, they are from a backup."""
+        for replica in (self.of[broker.id, topic] for topic in self.topics.values()):
+            if replica.last is not None and replica.last.records:
+                replica.appended_ms = min(replica.appended_ms, max(each.timestamp for each in replica.last.records))
+
+    def _wall_ms(self) -> int:
+        return (self.cluster.runtime.now_ns + self.cluster.runtime.wall_offset_ns) // 1_000_000
+
     def _has_missed_removal(self, broker: SimBroker, topic: Topic) -> bool:
         """Whether another replica has removed an expired tombstone or marker that this one had not committed."""
-        runtime, reached = self.cluster.runtime, self.of[broker.id, topic].reached
-        now_ms = (runtime.now_ns + runtime.wall_offset_ns) // 1_000_000
+        reached, now_ms = self.of[broker.id, topic].reached, self._wall_ms()
         expired = {offset for offset, horizon_ms in topic.horizons if offset >= reached and horizon_ms <= now_ms}
         for other in self.cluster.brokers.values():
             if other is not broker and (log := self.log(other, topic)) is not None:
@@ -197,7 +211,7 @@ class Replicas:
             for stored in _batches(path):
                 batch = topic.appended[stored.partition_leader_epoch, stored.base_offset]
                 self.of[broker.id, topic].set_aside.add(batch)
-                if topic.is_committed(batch) and not self._has_missed_removal(broker, topic):
+                if topic.is_committed(batch) and not self._may_copy_again(broker, topic):
                     what = f"{broker.host} sets aside the committed {batch} of {topic}"
                     raise InvariantBroken(Invariant.NO_FALSE_ALARM, what)
 
