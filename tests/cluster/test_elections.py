@@ -1,19 +1,23 @@
 """Elections on a cluster whose disks lose nothing: they undo no acknowledged write, and wait only where that helps."""
 
-import shutil
-import time
-
 import pytest
+from confluent_kafka import OFFSET_BEGINNING
 
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import EmbeddedZooKeeper
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.delete_records import (
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+)
 from tests.cluster.test_lost_data import TOPIC, Orders, set_aside
-from tests.support import wire
-from tests.support.cluster import CLOCK
+from tests.support import release_data, wire
+from tests.support.cluster import ROOT
 from tests.support.commands import run
 from tests.support.disks import FailingDisk
 from tests.support.polling import eventually
+from tests.support.releases import TIERED_RELEASE, run_from, source_of
 from tests.support.replication import read_back, wait_in_sync
+from tests.support.zookeeper import zookeeper_client
 
 pytestmark = pytest.mark.long
 
@@ -90,43 +94,54 @@ def test_one_of_two_replicas_never_returns_from_a_power_cut(orders, survivor):
     orders.write(4)
 
 
-@pytest.mark.parametrize(("min_isr", "is_killed"), [(2, False), (1, False), (2, True)])
-def test_zookeeper_is_restored_after_leaders_have_changed(tmp_path, min_isr, is_killed):
-    data, (port,) = tmp_path / "zookeeper", free_ports(1)
+def served(orders):
+    return [value for _, _, value in release_data.read(orders.bootstrap, TOPIC, start=OFFSET_BEGINNING)]
 
-    def start():
-        server = EmbeddedZooKeeper(data, port, tmp_path / "zookeeper.log")
-        server.wait_until_ready(CLOCK)
-        return server
 
-    server = start()
-    orders = Orders(tmp_path, server.connect)
-    try:
-        orders.begin(min_isr=min_isr)
-        orders.write(20)
-        server.stop()
-        shutil.copytree(data, tmp_path / "backup")
-        server = start()
-        for number in (2, 0, 2):
-            orders.stop_in_order(number)
-            orders.bring_back(number)
-            wait_in_sync(orders, TOPIC)
-        orders.stop_in_order(1)  # the backup's leader misses the rest
-        orders.write(20)
-        if is_killed:
-            orders.kill()
-        else:
-            orders.stop_in_order(0, 2)
-        server.stop()
-        shutil.rmtree(data)
-        (tmp_path / "backup").rename(data)
-        server = start()
-        orders.bring_back(1)
-        time.sleep(2)  # it lacks 20 records, and must not be elected
-        orders.wait_led({-1})
-        orders.bring_back(0, 2)
-        orders.check()
-        assert [set_aside(broker) for broker in orders.brokers] == [([], 0)] * 3
-    finally:
-        orders.kill()
-        server.stop()
+def delete_alone(orders):
+    """Broker 1 deletes records after the others have stopped."""
+    orders.begin()
+    orders.write(40)
+    orders.stop_in_order(0, 2)
+    orders.wait_ready()
+    wanted = DeleteRecordsTopic(name=TOPIC, partitions=[DeleteRecordsPartition(offset=30)])
+    answer = wire.call(orders.brokers[1], DeleteRecordsRequest(topics=[wanted], timeout_ms=30_000), 2)
+    assert answer.topics[0].partitions[0].low_watermark == 30
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_records_that_the_last_leader_deleted_alone_stay_deleted(orders, chroot, is_killed):
+    delete_alone(orders)
+    if is_killed:
+        with zookeeper_client(chroot) as client:
+            eventually(lambda: client.exists(f"/brokers/topics/{TOPIC}/partitions/0/log_start"))
+        orders.brokers[1].kill()
+    else:
+        orders.stop_in_order(1)
+    orders.bring_back(0, 2)
+    orders.wait_led({2})
+    assert wire.fetch(orders.brokers[2], TOPIC, 0).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    orders.bring_back(1)
+    wait_in_sync(orders, TOPIC)
+    assert served(orders) == orders.acknowledged[30:]
+
+
+@pytest.mark.without_kafka4
+def test_a_deletion_by_an_earlier_release_is_no_damage_after_the_upgrade(orders, tmp_path):
+    source = source_of(TIERED_RELEASE, tmp_path / "release")
+    for broker in orders.brokers:
+        run_from(broker, source)
+        broker.settings |= {"log.segment.bytes": "600", "log.retention.check.interval.ms": "200"}
+        broker.settings["log.initial.task.delay.ms"] = "0"
+    delete_alone(orders)
+    eventually(lambda: not (orders.brokers[1].replica(TOPIC, 0) / f"{0:020d}.log").exists())
+    orders.stop_in_order(1)
+    for broker in orders.brokers:
+        run_from(broker, ROOT)
+    orders.bring_back(1)
+    orders.bring_back(0, 2)
+    wait_in_sync(orders, TOPIC)
+    for broker in orders.brokers:
+        eventually(lambda broker=broker: not (broker.replica(TOPIC, 0) / f"{0:020d}.log").exists())
+    assert served(orders) == orders.acknowledged[30:]
+    assert "damage" not in orders.brokers[1].log_file.read_text()

@@ -20,12 +20,11 @@ from tests.support.cluster import HOST, Cluster
 from tests.support.commands import run
 from tests.support.paths import ROOT
 from tests.support.polling import eventually
-from tests.support.releases import run_from, source_of
+from tests.support.releases import STOPS_RELEASE, run_from, source_of
 from tests.support.replication import leader_of, wait_in_sync
 
 TOPIC = "moving"
 COUNT, PARKED = 8, 3
-EARLIER_RELEASE = "88e100b6"
 """It passes missing files without recording that they were not deleted."""
 SETTINGS = {
     "zookeeper.session.timeout.ms": "6000",
@@ -237,7 +236,7 @@ def test_a_new_replica_adopts_the_start_without_taking_it_for_a_deletion(new_clu
 
 
 def test_the_earlier_release_and_this_one_open_each_others_files(new_cluster, tmp_path):
-    source = source_of(EARLIER_RELEASE, tmp_path / "earlier")
+    source = source_of(STOPS_RELEASE, tmp_path / "earlier")
     cluster = new_cluster(1)
     (broker,) = cluster.brokers
     cluster.park()

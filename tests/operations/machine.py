@@ -68,6 +68,9 @@ class Machine:
             dirs = {"log.dirs": f"{home}/a,{home}/b"}
             connect = f"127.0.0.1:{self._zookeeper_port}"
             self.brokers.append(Broker("odradek", number, port, home, connect, {**settings, **dirs}))
+        self._path("/etc/odradek/").mkdir(parents=True)
+        for broker in self.brokers:
+            self._path(f"/etc/odradek/{broker.broker_id}.properties").symlink_to(broker.directory / "server.properties")
 
     def _path(self, text: str) -> Path:
         return Path(self._placed(text))

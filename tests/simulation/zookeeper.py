@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
 from odradek.controller.zk import ops
@@ -69,6 +70,16 @@ class ZooKeeperModel:
     def nodes(self) -> dict[str, Node]:
         return self._machine.tree.nodes
 
+    def copy(self) -> ZooKeeperModel:
+        """As a backup of its files: with its zxids, and with sessions that no client will ever use again."""
+        other = ZooKeeperModel(self._clock)
+        other._machine, other._connections = deepcopy((self._machine, self._connections))
+        return other
+
+    @property
+    def session_ids(self) -> list[int]:
+        return [each for each in self._connections if each]
+
     def open(self, session: ModelSession) -> int:
         connection = self._connect()
         self._connections[connection.session_id] = connection
@@ -80,7 +91,7 @@ class ZooKeeperModel:
         connection = self._connections.pop(session_id, None)
         if connection is None:
             return
-        del self._listeners[connection]
+        self._listeners.pop(connection, None)
         self._carry_out(self._machine.handle(connection, 0, codes.CLOSE_SESSION, records.Nothing(), self._now()))
 
     def is_open(self, session_id: int) -> bool:

@@ -318,3 +318,25 @@ def one_changed_epoch_in_a_header_is_no_restore(site):
     site.settle(1, 2, 3)
     assert (site.cluster.zookeeper.nodes[paths.CONTROLLER_EPOCH].data, site.state.leader) == (before, 1)
     assert site.state.leader_epoch < 10
+
+
+@script
+def logs_that_all_adopt_the_id_of_a_new_topic_are_served(site):
+    """As when an operator has rebuilt a lost ZooKeeper by hand."""
+    site.begin(4)
+    created = znodes_of(site.cluster)
+    for number in (3, 1, 2):
+        site.stop(number)
+        site.start(number)
+        site.settle(1, 2, 3)
+    site.produce(4)
+    site.stop(1)
+    site.produce(4)
+    site.stop(2, 3, 4)
+    restore_znodes(site.cluster, {path: data for path, data in created.items() if not path.startswith(REGISTRATIONS)})
+    for number in (1, 2, 3):
+        with site.disk(number) as (_, log):
+            del log.names["partition.metadata"]
+    site.cluster.start()
+    site.wait(lambda: site.state.leader > 1 and site.state.leader_epoch > 1_000)
+    site.check_whole(site.state.leader)

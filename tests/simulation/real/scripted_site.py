@@ -47,6 +47,11 @@ class Site:
 
     def begin(self, records=40, **config):
         self.start(4, 1, 2, 3)
+        self.create_topic(**config)
+        self.produce(records)
+        self.cluster.runtime.run_for(500)  # until the followers have the high watermark
+
+    def create_topic(self, controller=4, **config):
         given = {"segment.bytes": "700", **{name.replace("_", "."): str(value) for name, value in config.items()}}
         topic = CreatableTopic(
             name=TP.topic,
@@ -55,9 +60,8 @@ class Site:
             assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=[1, 2, 3])],
             configs=[CreatableTopicConfig(name=name, value=value) for name, value in given.items()],
         )
-        assert self.ask(4, CreateTopicsRequest(topics=[topic], timeout_ms=3_000), 4).topics[0].error_code == 0
-        self.produce(records)
-        self.cluster.runtime.run_for(500)  # until the followers have the high watermark
+        request = CreateTopicsRequest(topics=[topic], timeout_ms=3_000)
+        assert self.ask(controller, request, 4).topics[0].error_code == 0
 
     def wait(self, condition, invariant=Invariant.REPLICAS_RECOVER):
         if not self.cluster.runtime.poll(condition, LIMIT_MS):

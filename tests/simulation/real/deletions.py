@@ -1,0 +1,164 @@
+"""Scripted deletions that some replicas miss. The partition is on brokers 1, 2 and 3."""
+
+from __future__ import annotations
+
+import json
+
+from odradek.controller.zk import paths
+from odradek.controller.zk._eligible import eligibility_path
+from odradek.controller.zk._registrations import REGISTRATIONS
+from odradek.controller.zk.ops import Delete, SetData
+from tests.simulation.invariants import Invariant, InvariantBroken
+from tests.simulation.real.lost_data import script
+from tests.simulation.real.scripted_site import CONFIG, LOG_STARTS, TP
+
+LOG_START = f"{paths.topic_partition(TP)}/log_start"
+
+
+def _first_served(site, *leaders):
+    """The log start offset with which one of these begins to lead."""
+
+    def leader():
+        broker = site.cluster.brokers.get(site.state.leader)
+        partition = broker.serving and broker.id in leaders and broker.server.replica_manager.partitions.get(TP)
+        return partition and partition.replica.takes_writes
+
+    assert site.cluster.runtime.run(lambda: site.state.leader > 0 and leader(), 20_000)
+    return site.log(site.state.leader).log_start_offset
+
+
+def _stays_deleted(site, *leaders):
+    if (start := _first_served(site, *leaders)) != site.first:
+        raise InvariantBroken(Invariant.DELETED_STAYS, f"the leader starts at {start}, not at {site.first}")
+
+
+def _delete_alone(site, offset=30, **config):
+    site.begin(**config)
+    site.stop(3, 2)
+    site.cluster.runtime.run_for(200)  # until broker 1 knows that they are gone
+    site.delete_records(offset)
+
+
+@script
+def a_deletion_that_all_replicas_apply_writes_no_znode(site):
+    site.begin()
+    site.delete_records(30)
+    site.cluster.runtime.run_for(1_000)
+    site.stop(3, 2, 1)
+    site.start(3, 2, 1)
+    site.check_whole(1, 2, 3)
+    assert LOG_START not in site.cluster.zookeeper.nodes
+
+
+@script
+def the_next_leader_applies_what_the_last_one_deleted_alone(site):
+    _delete_alone(site)
+    site.stop(1, 4)
+    site.start(3, 2)
+    _stays_deleted(site, 2)
+    site.start(1)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def a_deletion_of_all_records_outlasts_a_kill_of_the_leader(site):
+    _delete_alone(site, 40)
+    site.cluster.runtime.run_for(50)
+    site.kill(1)
+    site.start(2)
+    _stays_deleted(site, 2)
+    site.start(3, 1)
+    site.produce(2)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def a_deletion_outlasts_a_kill_of_all_replicas(site):
+    site.cluster.config = CONFIG | {"log.flush.start.offset.checkpoint.interval.ms": "600000"}
+    site.begin()
+    site.delete_records(1)
+    site.cluster.runtime.run_for(1_000)
+    site.kill(1, 2, 3)
+    site.start(2, 3)
+    _stays_deleted(site, 2, 3)
+
+
+@script
+def what_retention_deleted_alone_stays_deleted(site):
+    site.begin()
+    site.stop(3, 2)
+    site.configure("retention.bytes", "1")
+    site.wait(lambda: site.log(1).log_start_offset > 0)
+    site.configure("retention.bytes", "-1")
+    site.first = site.log(1).log_start_offset
+    site.stop(1)
+    site.start(2)
+    _stays_deleted(site, 2)
+
+
+@script
+def the_start_of_another_topic_id_deletes_nothing(site):
+    _delete_alone(site)
+    site.stop(1)
+    stored = json.loads(site.cluster.zookeeper.nodes[LOG_START].data)
+    site.cluster.zookeeper.apply(
+        0, SetData(LOG_START, json.dumps(stored | {"topic_id": "ab" * 16}).encode()), watch=False
+    )
+    site.start(2)
+    assert _first_served(site, 2) == 0
+
+
+@script
+def an_earlier_start_deletes_no_records_that_took_its_offsets(site):
+    site.begin(10, min_insync_replicas=1)
+    site.stop(3, 2)
+    site.produce(30)
+    site.delete_records(30)
+    site.stop(1)
+    site.start(2)
+    site.wait(lambda: site.standing().fallback == 2)
+    assert site.elect(1) == 0
+    assert _first_served(site, 2) == 10
+    site.values[10:], site.first = [], 10
+    site.produce(40)
+    site.stop(2)
+    site.start(2, 3)
+    site.check_whole(2, 3)
+
+
+def _upgrade(site):
+    """Leaves only the znodes and files of Kafka and of releases before 0.4.0."""
+    site.stop(4)
+    for path in (LOG_START, eligibility_path(TP), *(f"{REGISTRATIONS}/{number}" for number in (1, 2, 3))):
+        site.cluster.zookeeper.apply(0, Delete(path), watch=False)
+    for number in (1, 2, 3):
+        with site.disk(number) as (log_dir, log):
+            del log_dir.names[".odradek_cleanshutdown"]
+            log.names = {name: node for name, node in log.names.items() if not name.endswith(("deleted", "-log-start"))}
+
+
+def _damage_found(site):
+    return site.cluster.brokers[1].server.metrics.meter("kafka.log", "LogScrubber", "DamagedRangesFoundPerSec").count
+
+
+@script
+def a_deletion_before_an_upgrade_is_no_damage(site):
+    _delete_alone(site)
+    site.wait(lambda: site.log(1).local.segments.first_base_offset > 0)
+    site.stop(1)
+    _upgrade(site)
+    site.start(1, 2, 3)
+    site.settle(1, 2, 3)
+    if _damage_found(site):
+        raise InvariantBroken(Invariant.NO_FALSE_ALARM, "broker 1 takes its deleted records for damage")
+    site.check_whole(1, 2, 3)
+
+
+@script
+def a_segment_that_is_lost_during_an_upgrade_is_fetched_again(site):
+    site.begin()
+    site.stop(3, 2, 1)
+    site.lose_segments(slice(0, 1), LOG_STARTS)
+    _upgrade(site)
+    site.start(1, 2, 3)
+    site.check_whole(1, 2, 3)

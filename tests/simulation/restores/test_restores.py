@@ -1,0 +1,26 @@
+"""Drawn restores of ZooKeeper, and directories that look like one."""
+
+import re
+
+import pytest
+
+from tests.simulation.operators.test_operators import simulate
+from tests.simulation.restores.mutations import MUTATIONS
+from tests.simulation.restores.run import STORIES
+
+
+def test_a_seed_of_each_story_passes():
+    assert simulate(__package__, "0", str(len(STORIES))).startswith("6 of 6 seeds pass")
+
+
+@pytest.mark.long
+def test_many_seeds_pass_and_reach_every_ingredient():
+    reached = set(re.findall(r", ([\w ]+): [1-9]", simulate(__package__, "6", "60")))
+    assert reached >= {"declared restores", "undeclared restores", "stale directories", "copied directories"}
+    assert reached >= {"crashes during a start", "replicas that stay out"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", MUTATIONS)
+def test_a_mutant_is_caught(name):
+    assert f": {MUTATIONS[name].invariant.name}: " in simulate(f"{__package__}.mutations", name)
