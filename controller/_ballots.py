@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from odradek.controller._eligibility import Ballot, Verdict, with_eligibility, without_ahead
+from odradek.controller._eligibility import Ballot, Verdict, admitted, with_eligibility
 from odradek.controller.zk._registrations import LogEnd, Registration
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState, _Eligibility
 from odradek.log.topic_partition import TopicPartition
@@ -106,7 +106,7 @@ class Ballots:
             replicas,
             state,
             online,
-            without_ahead({each: found[each] for each in replicas if each in found and each in online}, replicas),
+            admitted({each: found[each] for each in replicas if each in found and each in online}, replicas, state),
             self.min_isr(partition.topic),
             is_disputed=partition in self.disputed,
             acknowledged={broker: end for broker, end in stops if end is not None},

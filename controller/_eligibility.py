@@ -29,7 +29,7 @@ from functools import cached_property
 
 from odradek.controller.zk._registrations import LogEnd
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState, _Eligibility
-from odradek.network.protocol._replica_tags import Doubt, Report
+from odradek.network.protocol._replica_tags import Doubt, History, Report
 
 BRIEF_WAIT_MS = 10_000
 EPOCH_MARGIN = 1_000
@@ -37,9 +37,10 @@ EPOCH_MARGIN = 1_000
 MAX_EPOCH = 2**31 - 2**20
 
 
-def voided(state: PartitionState, used_epoch: int) -> PartitionState:
+def voided(state: PartitionState, used_epoch: int, *, is_declared: bool = False) -> PartitionState:
     """For a state from a backup, whose leader and ISR may lack committed records, and whose next epochs were used."""
-    eligibility = replace(state.eligibility, replicas=(), is_restored=True, deleted=())
+    is_declared = is_declared or state.eligibility.is_declared
+    eligibility = replace(state.eligibility, replicas=(), is_restored=True, is_declared=is_declared, deleted=())
     return replace(state, leader=NO_LEADER, leader_epoch=used_epoch + EPOCH_MARGIN, _eligibility=eligibility)
 
 
@@ -53,11 +54,14 @@ def with_eligibility(
     eligible: tuple[int, ...] = ()
     if not can_commit and unclean_epoch == known.unclean_epoch and not known.is_restored:
         eligible = tuple(each for each in candidates_of(before, replicas) if each not in after.isr)
-    if unclean_epoch >= 0 and after.leader != NO_LEADER and set(replicas) <= set(after.isr):
-        unclean_epoch = -1  # no replica has records of the abandoned history any more
+    forked_epoch = max(known.forked_epoch, after.eligibility.forked_epoch)
+    if after.leader != NO_LEADER and set(replicas) <= set(after.isr):
+        unclean_epoch = forked_epoch = -1  # no replica has records of the abandoned history any more
     is_restored = known.is_restored and after.leader == NO_LEADER
     deleted = after.eligibility.deleted if before.leader == NO_LEADER else ()
-    found = _Eligibility(eligible, unclean_epoch, known.is_stored, is_restored, deleted)
+    found = _Eligibility(
+        eligible, unclean_epoch, known.is_stored, is_restored, is_restored and known.is_declared, forked_epoch, deleted
+    )
     return after if found == after.eligibility else replace(after, _eligibility=found)
 
 
@@ -68,10 +72,11 @@ def candidates_of(state: PartitionState, replicas: Collection[int]) -> list[int]
     return [each for group in (state.isr, state.eligibility.replicas) for each in replicas if each in group]
 
 
-def without_ahead(reports: Mapping[int, Report], replicas: Collection[int]) -> Mapping[int, Report]:
-    """A log that is ahead of the partition's history counts as lost, unless no replica has any other."""
-    ahead = [broker for broker, report in reports.items() if report.is_ahead]
-    return reports if len(ahead) == len(replicas) else {**reports, **dict.fromkeys(ahead, Report(doubt=Doubt.LOST))}
+def admitted(reports: Mapping[int, Report], replicas: Collection[int], state: PartitionState) -> Mapping[int, Report]:
+    """A log that stays out of the ISR counts as lost, unless an operator has chosen it or no replica has any other."""
+    barred = (History.FOREIGN,) if state.eligibility.is_declared else (History.FOREIGN, History.AHEAD)
+    out = [broker for broker, report in reports.items() if report.history in barred]
+    return reports if len(out) == len(replicas) else {**reports, **dict.fromkeys(out, Report(doubt=Doubt.LOST))}
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,9 +164,14 @@ class Ballot:
         return next(iter(self.silent), best) if is_forced else NO_LEADER
 
     @property
+    def is_forked(self) -> bool:
+        """Whether the logs may have used the same leader epochs for other records."""
+        return any(each.history in (History.NEWER, History.AHEAD, History.FOREIGN) for each in self.reports.values())
+
+    @property
     def used_epoch(self) -> int:
         """The leader epoch that the next one must exceed. After a restore, the logs may know of later ones."""
-        later = (each for each in self.reports.values() if each.is_ahead or self.state.eligibility.is_restored)
+        later = self.reports.values() if self.state.eligibility.is_restored or self.is_forked else ()
         epochs = [each.last_epoch + EPOCH_MARGIN for each in later if each.last_epoch < MAX_EPOCH]
         return max([self.state.leader_epoch, *epochs])
 
@@ -316,12 +326,13 @@ class Ballot:
 
     def _best(self, brokers: Iterable[int]) -> int:
         """The first of equals. A log whose records have all been deleted has no last epoch, but is ahead of one that
-        ends among them."""
+        ends among them. One that was found `AHEAD` stays so, whatever epochs the others have reached since."""
 
         def rank(broker: int) -> tuple[int, ...]:
             report = self.reports[broker]
             reaches = report.end_offset >= self._deleted
             is_relied_on = report.doubt != Doubt.LOST and broker in self.candidates
-            return reaches, report.last_epoch, report.end_offset, -self.missing(broker), is_relied_on, -report.doubt
+            log = reaches, report.last_epoch, report.end_offset, -self.missing(broker)
+            return report.history == History.AHEAD, *log, is_relied_on, -report.doubt
 
         return max(brokers, key=rank)

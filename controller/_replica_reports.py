@@ -14,7 +14,7 @@ from odradek.controller.reassignment import Reassignment
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import EpochWish, Report, Reports
+from odradek.network.protocol._replica_tags import EpochWish, History, Report, Reports
 
 logger = logging.getLogger("controller.broker_changes")
 
@@ -37,7 +37,7 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
         state = context.leadership.get(partition)
         if state is None or state.leader_epoch != report.leader_epoch or context.is_queued_for_deletion(report.topic):
             continue
-        if report.is_newer and context.ballots.is_guarded(partition) and _is_unserved(state, report):
+        if report.history == History.NEWER and context.ballots.is_guarded(partition) and _is_unserved(state, report):
             outdated.append(partition)
             continue
         if state.leader == NO_LEADER or broker in state.eligibility.replicas:

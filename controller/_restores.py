@@ -26,26 +26,29 @@ def void_declared(core: ControllerCore, written: Mapping[TopicPartition, int]) -
     """For a new controller, before it tells any broker: void the states that are older than an operator's mark.
 
     `written` has the zxid of the last write of each state; the result has those that stay. A voided state is newer
-    than the mark, so the next controller continues where a crash has interrupted this.
+    than the mark, so the next controller continues where a crash has interrupted this. One that a starting broker has
+    voided only lacks the operator's word.
     """
     if (mark := core.zk.read(RESTORE_MARK)) is None:
         return written
-    older = {partition for partition, zxid in written.items() if zxid < mark[1].mzxid}
-    _void(core, older, "ZooKeeper is marked as restored")
+    by_brokers = (each for each, state in core.context.leadership.items() if state.eligibility.is_restored)
+    older = {each for each, zxid in written.items() if zxid < mark[1].mzxid}
+    older.update(each for each in by_brokers if not core.context.leadership[each].eligibility.is_declared)
+    _void(core, older, "ZooKeeper is marked as restored", is_declared=True)
     core.zk.fenced([Delete(RESTORE_MARK)], core.fence)
     return {partition: zxid for partition, zxid in written.items() if partition not in older}
 
 
 def void_reported(core: ControllerCore, broker: int, partitions: Collection[TopicPartition]) -> None:
-    """`broker` has reported that its logs are newer than these states. The replicas are told, and report again."""
+    """`broker` has reported that its logs are newer than these states. The replicas are told, and report."""
     context = core.context
-    _void(core, partitions, f"ZooKeeper is older than the data of broker {broker}")
+    _void(core, partitions, f"ZooKeeper is older than the data of broker {broker}", is_declared=False)
     core.partitions.change([each for each in partitions if each not in context.without_leader], PartitionStatus.OFFLINE)
     replicas = [PartitionReplica(each, other) for each in partitions for other in sorted(context.online_replicas(each))]
     core.replicas.change(replicas, ReplicaStatus.ONLINE)
 
 
-def _void(core: ControllerCore, partitions: Collection[TopicPartition], reason: str) -> None:
+def _void(core: ControllerCore, partitions: Collection[TopicPartition], reason: str, *, is_declared: bool) -> None:
     context, left = core.context, sorted(partitions)
     if left:
         logger.warning(
@@ -53,10 +56,9 @@ def _void(core: ControllerCore, partitions: Collection[TopicPartition], reason: 
         )
     while left:
         states = {each: replace(context.leadership[each], controller_epoch=context.epoch) for each in left}
-        writes = {each: voided(state, state.leader_epoch) for each, state in states.items()}
+        writes = {each: voided(state, state.leader_epoch, is_declared=is_declared) for each, state in states.items()}
         changed = []
         for partition, result in write_states(context, core.zk, writes).items():
-            context.ballots.reports.pop(partition, None)
             if isinstance(result, PartitionState):
                 context.set_leadership(partition, result)
             elif result is Code.BAD_VERSION:
@@ -66,4 +68,4 @@ def _void(core: ControllerCore, partitions: Collection[TopicPartition], reason: 
         found = core.zk.partition_states(changed)
         for partition, state in found.items():
             context.set_leadership(partition, state)
-        left = [partition for partition, state in found.items() if not state.eligibility.is_restored]
+        left = list(found)

@@ -52,6 +52,8 @@ def _elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool,
     An unclean election takes the best of the online replicas. Only a forced one does not wait for their reports.
     """
     state, verdict = replace(ballot.state, leader_epoch=ballot.used_epoch), ballot.verdict()
+    if ballot.is_forked:
+        state = replace(state, _eligibility=replace(state.eligibility, forked_epoch=state.leader_epoch + 1))
     live = tuple(item for item in ballot.replicas if item in ballot.online)
     if verdict.leader == NO_LEADER and not (unclean_allowed and (is_forced or ballot.unclean_wait() is None)):
         return Election(None)

@@ -231,7 +231,7 @@ def _guidance(eligibility: _Eligibility, is_guarded: bool, is_chosen: bool) -> d
         is_chosen=is_chosen,
         has_eligible=bool(eligibility.replicas),
         unclean_epoch=eligibility.unclean_epoch,
-        is_restored=eligibility.is_restored,
+        forked_epoch=eligibility.forked_epoch,
     )
     if eligibility.deleted:
         guidance.deleted_epoch, guidance.deleted_below = eligibility.deleted

@@ -55,6 +55,8 @@ def encode_eligibility(state: PartitionState) -> bytes:
             "eligible": list(state.eligibility.replicas),
             "unclean_epoch": state.eligibility.unclean_epoch,
             **({"restored": True} if state.eligibility.is_restored else {}),
+            **({"declared": True} if state.eligibility.is_declared else {}),
+            **({"forked_epoch": state.eligibility.forked_epoch} if state.eligibility.forked_epoch >= 0 else {}),
             **({"deleted": list(state.eligibility.deleted)} if state.eligibility.deleted else {}),
         }
     )
@@ -73,6 +75,8 @@ def decode_eligibility(data: bytes | None, state: PartitionState) -> _Eligibilit
                 unclean_epoch,
                 is_stored=True,
                 is_restored=value.get("restored") is True,
+                is_declared=value.get("declared") is True,
+                forked_epoch=_int(value.get("forked_epoch", -1), what),
                 deleted=deleted if len(deleted) == 2 else (),
             )
     return _Eligibility(is_stored=True)

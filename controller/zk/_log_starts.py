@@ -14,6 +14,7 @@ from odradek.controller.zk import paths
 from odradek.controller.zk.access import ZnodeAccess
 from odradek.controller.zk.ops import Code, Create, SetData
 from odradek.controller.zk.payloads import _encode, _parse
+from odradek.controller.zk.session import ZkError
 from odradek.log.topic_partition import TopicPartition
 
 
@@ -40,8 +41,13 @@ def write_starts(zk: ZnodeAccess, starts: Mapping[TopicPartition, LogStart]) -> 
             writes[partition] = Create(_path(partition), data)
         elif (stored := _decode(item[0])) is None or stored.topic_id != start.topic_id or stored < start:
             writes[partition] = SetData(_path(partition), data, item[1].version)
-    responses = zip(writes, zk.session.submit(list(writes.values())), strict=True)
-    return [partition for partition, each in responses if each.code in (Code.BAD_VERSION, Code.NODE_EXISTS)]
+    changed = []
+    for partition, response in zip(writes, zk.session.submit(list(writes.values())), strict=True):
+        if response.code in (Code.BAD_VERSION, Code.NODE_EXISTS):
+            changed.append(partition)
+        elif response.code not in (Code.OK, Code.NO_NODE):  # or the topic has been deleted
+            raise ZkError(response.code, _path(partition))
+    return changed
 
 
 def _path(partition: TopicPartition) -> str:

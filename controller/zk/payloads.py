@@ -332,12 +332,18 @@ class _Eligibility:
     """Whether the child exists, even if it is void."""
     is_restored: bool = False
     """ZooKeeper has gone back to a backup, so the ISR means nothing until there is a leader again."""
+    is_declared: bool = False
+    """With `is_restored`: an operator has said so."""
+    forked_epoch: int = -1
+    """The leader epoch of the last election among logs that may have reused epochs, until all replicas are in sync."""
     deleted: tuple[int, ...] = ()
     """Only in the state of an election: the leader epoch and the offset of a log start that the new leader lacks."""
 
     @property
     def is_empty(self) -> bool:
-        return not self.replicas and self.unclean_epoch < 0 and not self.is_restored and not self.deleted
+        return (
+            not (self.replicas or self.is_restored or self.deleted) and max(self.unclean_epoch, self.forked_epoch) < 0
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,8 +27,8 @@ from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX,
 from odradek.log.files.salvage import salvage_tail
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
-from odradek.log.partition._ahead import AHEAD_MARK
 from odradek.log.partition._damage import change_damage
+from odradek.log.partition._history_mark import HISTORY_MARK
 from odradek.log.partition._producer_replay import open_transactions_at
 from odradek.log.partition._scrubbing import apply_check
 from odradek.log.partition._segment_check import Expected, SegmentCheck
@@ -142,7 +142,7 @@ class LoadChecks:
         """Raises `StorageError`."""
         log.damage = self._recorded
         names = file_names(self._directory)
-        log.notes.has_ahead_mark = AHEAD_MARK in names
+        log.notes.has_history_mark = HISTORY_MARK in names
         log.notes.count_set_aside([name for name in names if name.endswith(SALVAGED_SUFFIX)])
         log.notes.awaits_return = log.notes.has_set_aside
         log.notes.has_local_front = START_CHECKPOINT not in names and log.local_log_start_offset > log.log_start_offset

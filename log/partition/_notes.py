@@ -37,8 +37,8 @@ class LogNotes:
     catch_up: CatchUp | None = None
     shared_start: int = 0
     """Of a leader: the end of deletions that it took over, that every replica has, or that it has sent to ZooKeeper."""
-    has_ahead_mark: bool = False
-    """Whether the directory has the file of `_ahead.py`."""
+    has_history_mark: bool = False
+    """Whether the directory has the file of `_history_mark.py`."""
     has_set_aside: bool = False
     """Whether the directory may have `.salvaged` files."""
     awaits_return: bool = False

@@ -45,6 +45,25 @@ class Doubt(IntEnum):
     """It has lost some: its log is missing, or shorter than it was."""
 
 
+class History(IntEnum):
+    """Whether the leader epochs of a log are the partition's. A restore of ZooKeeper, or another topic, reuses them."""
+
+    OWN = 0
+    ADOPTED = 1
+    """The log had no topic id, and has yet to be compared with a leader's."""
+    NEWER = 2
+    """It shows that ZooKeeper has gone back, but the partition had a leader, whose state no replica may void."""
+    AHEAD = 3
+    """It was `NEWER`, and the leader has gone on with other records. It stays as it is until an operator chooses."""
+    FOREIGN = 4
+    """It had no topic id, and later leader epochs than the partition. It stays as it is until it is removed."""
+
+    @property
+    def stays_out(self) -> bool:
+        """Of the ISR."""
+        return self in (History.AHEAD, History.FOREIGN)
+
+
 class Guidance(Message, flexible=0):
     """From the controller, about one partition."""
 
@@ -56,8 +75,8 @@ class Guidance(Message, flexible=0):
     """Replicas outside the ISR count as complete, so the leader must not commit without them."""
     unclean_epoch: int = int32(default=-1)
     """The leader epoch of an election that gave up committed records of earlier epochs."""
-    is_restored: bool = boolean(tag=0)
-    """ZooKeeper has gone back to a backup, and all replicas are compared."""
+    forked_epoch: int = int32(default=-1, tag=0)
+    """The leader epoch of an election among logs that may have used the same earlier epochs for other records."""
     deleted_below: int = int64(tag=1)
     """A log start offset that an earlier leader has set, and that the new one has missed."""
     deleted_epoch: int = int32(tag=2)
@@ -99,10 +118,7 @@ class Report(Struct):
     """Of the partition's last leader: no record of its log from this offset on has been committed."""
     epochs: list[EpochStart] = array(EpochStart, tag=0)
     """The last few of its log."""
-    is_newer: bool = boolean(tag=1)
-    """Its log shows that ZooKeeper has gone back to a backup."""
-    is_ahead: bool = boolean(tag=2)
-    """Its log is ahead of the partition's history, and may be another topic's or cluster's."""
+    history: int = int8(tag=1)
 
 
 class TopicMinIsr(Struct):
@@ -191,8 +207,7 @@ class AheadReplica(Struct):
     topic: str = string()
     partition: int = int32()
     directory: str = string()
-    is_foreign: bool = boolean()
-    """Its log had no topic id, so it may be another topic's."""
+    history: int = int8()
 
 
 class HeldBack(Message, flexible=0):

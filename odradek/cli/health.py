@@ -24,7 +24,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.protocol._replica_tags import MARK, AheadReplica, HeldBack, carried
+from odradek.network.protocol._replica_tags import MARK, AheadReplica, HeldBack, History, carried
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
@@ -38,13 +38,13 @@ _FORBIDDEN = (
     "no permission for the cluster (CLUSTER_AUTHORIZATION_FAILED); the health check requires Describe on the cluster"
 )
 _AHEAD = {
-    False: "replicas that are ahead of their leaders stay out of the ISR. If ZooKeeper was restored, stop all brokers, "
-    "run `odradek cluster mark-restored` and start them; the best log of each partition then leads, and other records "
-    "are set aside. To keep the leader's records instead, stop the broker and move the directory out of log.dirs",
-    True: "replicas that had no topic id and are ahead of their leaders stay out of the ISR, since they may be of a "
-    "deleted topic. Stop the broker and move the directory out of log.dirs",
+    History.AHEAD: "replicas that are ahead of their leaders stay out of the ISR. To keep their records, as after a "
+    "restore of ZooKeeper, stop all brokers, run `odradek cluster mark-restored`, and start these brokers first; the "
+    "leaders' other records are then set aside. To keep the leaders' records, stop the broker and move the directory "
+    "out of log.dirs",
+    History.FOREIGN: "replicas that had no topic id and are ahead of their leaders stay out of the ISR, since they may "
+    "be of a deleted topic. Stop the broker and move the directory out of log.dirs",
 }
-"""By `AheadReplica.is_foreign`."""
 
 
 class Severity(IntEnum):
@@ -273,8 +273,8 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
             f"{counted(len(picture.under_replicated), 'partition')} under-replicated",
             picture.under_replicated,
         )
-    for is_foreign, text in _AHEAD.items():
-        if ahead := [f"{it.directory} on broker {n}" for n, it in picture._ahead if it.is_foreign == is_foreign]:
+    for history, text in _AHEAD.items():
+        if ahead := [f"{it.directory} on broker {n}" for n, it in picture._ahead if it.history == history]:
             tell(Severity.WARNING, text, ahead)
     if held := picture._held_back:
         absent = sorted({broker for brokers in held.values() for broker in brokers})

@@ -163,7 +163,7 @@ def test_without_the_command_replicas_ahead_of_a_serving_leader_wait_for_the_ope
 
     orders.stop_in_order(0, 1, 2)
     assert orders.mark_restored().code == 0
-    orders.bring_back(1, 0, 2)
+    orders.bring_back(0, 2, 1)
     orders.check()
     assert [set_aside(broker)[0] for broker in orders.brokers] == [[], late, []]
 

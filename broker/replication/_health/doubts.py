@@ -11,7 +11,7 @@ from odradek.broker.cluster.metadata_cache import MetadataSnapshot
 from odradek.broker.replication._health.last_run import Resumed
 from odradek.broker.replication._replica.events import Started
 from odradek.broker.replication._replica.history import stored_history
-from odradek.broker.replication._replica.state import History, lasting_doubt
+from odradek.broker.replication._replica.state import lasting_doubt
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import StorageError
@@ -23,7 +23,7 @@ from odradek.log.partition._inspection import gaps_between
 from odradek.log.partition._missing import Cause, Missing, overlaps
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Doubt
+from odradek.network.protocol._replica_tags import Doubt, History
 from odradek.timer.plurals import counted
 
 logger = logging.getLogger("broker.replication.replica_manager")
@@ -63,7 +63,7 @@ class Doubts:
                 doubt = Doubt.LOST
             self._pending[tp] = doubt
             with suppress(StorageError):  # reported: its directory goes offline
-                if (history := stored_history(log)).stays_out:
+                if history := stored_history(log):
                     self._histories[tp] = history
                 if resumed.last_zxid is None and not log.config.remote_storage_enable:  # its manifest has the start
                     _inherit_start(log)

@@ -22,6 +22,7 @@ from odradek.log.management._last_run import forget_clean_stop, stop_zxid
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.timer.clock import Clock
+from odradek.timer.plurals import counted
 from odradek.timer.worker import Worker
 
 logger = logging.getLogger("broker.replication.replica_manager")
@@ -51,6 +52,12 @@ def resume(zk: ZkClient, logs: LogManager, register: Callable[[], int]) -> Resum
     newer = void(logs.all_logs(), is_registered=False)
     broker_epoch = register()
     newer = void(newer, is_registered=True)
+    if newer:
+        logger.warning(
+            "ZooKeeper seems older than this broker's data of %s, whose leaders keep serving. If ZooKeeper was "
+            "restored, stop all brokers and run `odradek cluster mark-restored`",
+            counted(len(newer), "partition"),
+        )
     for path in stops if last is None else later:
         with suppress(OSError):
             forget_clean_stop(path)  # or a start after a kill would take its zxid for another restore

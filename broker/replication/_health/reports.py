@@ -9,7 +9,6 @@ from functools import partial
 
 from odradek.broker.replication._availability import is_free, when_free
 from odradek.broker.replication._replica.state import (
-    History,
     awaits_controller,
     must_describe_log,
     needs_epoch,
@@ -65,8 +64,7 @@ def ahead_replicas(partitions: Iterable[Partition]) -> list[AheadReplica]:
     for partition in partitions:
         log, history, (topic, number) = partition.log, partition.replica.state.history, partition.topic_partition
         if log is not None and history.stays_out:
-            is_foreign = history is History.FOREIGN
-            found.append(AheadReplica(topic=topic, partition=number, directory=log.directory, is_foreign=is_foreign))
+            found.append(AheadReplica(topic=topic, partition=number, directory=log.directory, history=history))
     return found
 
 
@@ -82,7 +80,7 @@ def _report(partition: Partition) -> Report:
     report.resigns = resigns(own)
     if log is None:
         return report
-    report.is_newer, report.is_ahead = own.history is History.NEWER, own.history.stays_out
+    report.history = own.history
     start, end = log.log_start_offset, log.log_end_offset
     if log.gap_offset is not None and log.gap_offset >= partition.environment.log_manager.first_dirty_offset(log):
         end = log.gap_offset

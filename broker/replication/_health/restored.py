@@ -73,8 +73,8 @@ def _used_epoch(log: PartitionLog, stored: int, has_gone_back: bool) -> int | No
     """None unless the stored epoch is outdated. One that is far ahead of the log has been raised already."""
     latest = log.latest_epoch or 0
     with suppress(StorageError):  # reported: its directory goes offline
-        if stored_history(log).stays_out:
-            return None  # the partition has gone on without it, so only an operator can choose between them
+        if stored_history(log):
+            return None  # it may be another topic's, or the partition has gone on without it
         if ends_after(log, stored):
             return latest
     return stored if has_gone_back and stored < latest + EPOCH_MARGIN // 2 else None

@@ -62,7 +62,7 @@ class MissedStarts:
         try:
             self.write(())
         except ZkError as error:
-            logger.info("cannot record log start offsets in ZooKeeper, will retry: %s", error)
+            logger.warning("cannot record log start offsets in ZooKeeper, will retry: %s", error)
             with self._lock:
                 self._is_writing = False
 

@@ -301,8 +301,8 @@ def delete_records(partition: Partition, requested_offset: int) -> tuple[int, in
         offset = log.high_watermark if requested_offset == -1 else requested_offset
         if offset < 0 or offset > log.high_watermark:
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE)
-        if log.maybe_increment_log_start_offset(offset, "client delete records deletion"):
-            log.store_start_soon()
+        log.maybe_increment_log_start_offset(offset, "client delete records deletion")
+        log.store_start_soon()
         partition.end_rests()
         return offset, partition.low_watermark()
 

@@ -27,7 +27,7 @@ def summary_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> 
     A damaged log counts as not compacted, since its repair may bring older values back.
     """
     log = logs.get_log(tp)
-    if log is None or log.notes.has_ahead_mark or not logs.env.disks[log.parent_dir].responds:
+    if log is None or log.notes.has_history_mark or not logs.env.disks[log.parent_dir].responds:
         return LogSummary(is_readable=False)
     damage = [Offsets(start=each.first_offset, end=each.last_offset + 1) for each in damage_of(log)]
     summary = LogSummary(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Generator, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
@@ -97,14 +97,33 @@ class Peers:
                     raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, f"it has offset {start}, but not as committed")
                 max_bytes = min(2 * len(data), self._config.get_int("replica.fetch.max.bytes"))
 
-    def _fetch(self, connection: Connection, partition: Partition, broker: int, offset: int, max_bytes: int) -> Buffer:
+    def batch_at(self, partition: Partition, broker: int, offset: int) -> RecordBatch | LegacyBatch | None:
+        """The batch that holds `offset` or follows it, if the broker has it committed and intact now.
+
+        Raises `OSError` and `ProtocolError`.
+        """
+        with self._connection(broker) as connection, suppress(ApiError, CorruptRecordError):
+            for batch in iter_entries(self._fetch(connection, partition, broker, offset, 1, 0), strict_magic=True):
+                batch.ensure_valid()
+                return batch
+        return None
+
+    def _fetch(
+        self,
+        connection: Connection,
+        partition: Partition,
+        broker: int,
+        offset: int,
+        max_bytes: int,
+        wait_ms: int = _WAIT_MS,
+    ) -> Buffer:
         """As the debugging replica, which followers serve too. Apache Kafka asks that for the permission to read."""
         (topic, number), version = partition.topic_partition, self._config.version.fetch_request_version
         version = min(version, _LAST_FETCH_BY_NAME if partition.topic_id == ZERO_UUID else _LAST_WITH_REPLICA_ID)
         wanted = FetchPartition(partition=number, fetch_offset=offset, partition_max_bytes=max_bytes)
         topics = [FetchTopic(topic=topic, topic_id=partition.topic_id, partitions=[wanted])]
         for replica_id in (DEBUGGING_REPLICA_ID, self._config.broker_id):
-            request = FetchRequest(replica_id=replica_id, max_wait_ms=_WAIT_MS, min_bytes=1, topics=topics)
+            request = FetchRequest(replica_id=replica_id, max_wait_ms=wait_ms, min_bytes=1, topics=topics)
             response = connection.call(request, version)
             if not response.responses:
                 raise ApiError(ErrorCode.of(response.error_code or ErrorCode.THROTTLING_QUOTA_EXCEEDED))

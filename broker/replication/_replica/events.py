@@ -5,8 +5,8 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import NamedTuple
 
-from odradek.broker.replication._replica.state import Disk, History, StoreWait
-from odradek.network.protocol._replica_tags import Doubt, Guidance
+from odradek.broker.replication._replica.state import Disk, StoreWait
+from odradek.network.protocol._replica_tags import Doubt, Guidance, History
 
 
 class Finding(Enum):

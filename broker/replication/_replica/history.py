@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
-from odradek.broker.replication._replica.state import History
-from odradek.log.partition._ahead import read_ahead_mark, store_ahead_mark
+from odradek.log.partition._history_mark import read_history_mark, store_history_mark
 from odradek.log.partition._inspection import proves_epoch_above
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.network.protocol._replica_tags import History
 
-_BY_REASON = {"ahead": History.AHEAD, "foreign": History.FOREIGN}
+_BY_REASON = {"adopted": History.ADOPTED, "ahead": History.AHEAD, "foreign": History.FOREIGN}
 _REASONS = {history: reason for reason, history in _BY_REASON.items()}
 
 
 def stored_history(log: PartitionLog) -> History:
-    return _BY_REASON.get(read_ahead_mark(log) or "", History.OWN)
+    return _BY_REASON.get(read_history_mark(log) or "", History.OWN)
 
 
 def store_history(log: PartitionLog, history: History) -> None:
-    """Only one that stays out of the ISR outlasts a restart."""
-    store_ahead_mark(log, _REASONS.get(history))
+    """A start finds `NEWER` by itself."""
+    store_history_mark(log, _REASONS.get(history))
 
 
 def ends_after(log: PartitionLog, leader_epoch: int) -> bool:
@@ -30,4 +30,4 @@ def ends_after(log: PartitionLog, leader_epoch: int) -> bool:
 
 def history_at_adoption(log: PartitionLog, leader_epoch: int) -> History:
     """Of a log with records and without a topic id, which takes that of a partition in `leader_epoch`."""
-    return History.FOREIGN if ends_after(log, leader_epoch) else History.UNPROVEN
+    return History.FOREIGN if ends_after(log, leader_epoch) else History.ADOPTED

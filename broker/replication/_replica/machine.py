@@ -17,14 +17,13 @@ from odradek.broker.replication._replica.acknowledged import Acknowledged
 from odradek.broker.replication._replica.events import Event, Finding
 from odradek.broker.replication._replica.state import (
     Dispute,
-    History,
     Membership,
     ReplicaState,
     Role,
     StoreWait,
     may_serve,
 )
-from odradek.network.protocol._replica_tags import Doubt
+from odradek.network.protocol._replica_tags import Doubt, History
 from odradek.timer.sharing import shared
 
 _WAIT_BY_DOUBT = {Doubt.NONE: StoreWait.NONE, Doubt.UNSURE: StoreWait.BRIEF, Doubt.LOST: StoreWait.UNTIL_COMPARED}
@@ -38,8 +37,6 @@ def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
         unclean_epoch=max(state.unclean_epoch, told.guidance.unclean_epoch),
         doubt=found.get(told.finding, state.doubt),
     )
-    if told.guidance.is_restored and state.history is not History.FOREIGN:
-        state = state._replace(history=History.UNPROVEN)
     return _with_membership(state, is_in_isr=told.is_in_isr, is_leader=told.is_leader)
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import Enum, IntEnum, auto
 from typing import NamedTuple
 
-from odradek.network.protocol._replica_tags import Doubt, Guidance
+from odradek.network.protocol._replica_tags import Doubt, Guidance, History
 
 GUARDED = Guidance()
 UNGUARDED = Guidance(is_guarded=False)
@@ -48,24 +48,6 @@ class StoreWait(IntEnum):
     BRIEF = 2
     """After a crash. Uploaded records were flushed, so only files from a backup can be behind."""
     UNTIL_COMPARED = 3
-
-
-class History(Enum):
-    """Whether the leader epochs of a log are the partition's. A restore of ZooKeeper, or another topic, reuses them."""
-
-    OWN = auto()
-    UNPROVEN = auto()
-    """The log has adopted its topic id, or was compared after a restore. It gives up what differs from its leader's."""
-    NEWER = auto()
-    """The log shows that ZooKeeper has gone back, but the partition had a leader, whose state no replica may void."""
-    AHEAD = auto()
-    """It has records that would beat those of its leader. It stays as it is until the replicas are compared."""
-    FOREIGN = auto()
-    """It had no topic id, and later leader epochs than the partition. It stays as it is until it is removed."""
-
-    @property
-    def stays_out(self) -> bool:
-        return self in (History.AHEAD, History.FOREIGN)
 
 
 class Dispute(NamedTuple):

@@ -5,63 +5,74 @@ An epoch that both logs have proves nothing then, so the follower also compares 
 | the follower's log                                                | the follower                                  |
 |-------------------------------------------------------------------|-----------------------------------------------|
 | is `NEWER`, and continues the leader's                            | keeps it, and asks for a comparison of all    |
-| is `NEWER`, and both go on; the leader's in no later epoch        | keeps it, and stays out of the ISR            |
+| is `NEWER`, and both go on; the leader's in no later epoch        | keeps it, and is `AHEAD`                      |
+| is `AHEAD`, and no election has chosen since; or is `FOREIGN`     | keeps it, and stays out of the ISR            |
 | has other batches than the leader's in the same epoch             | sets them aside, and truncates                |
-| is `UNPROVEN`, and no batch shows that it is this topic's         | disputes no leader, and sets aside instead    |
+| is `ADOPTED`, and no batch shows that it is this topic's          | disputes no leader, and sets aside instead    |
 | otherwise                                                         | follows like any other (`_truncation.py`)     |
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.history import ends_after
-from odradek.broker.replication._replica.state import History
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
-from odradek.log.errors import CorruptRecordError
 from odradek.log.partition._inspection import stored_batch
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._stored_checks import shows_compaction
 from odradek.log.records.batch import RecordBatch
+from odradek.network.protocol._replica_tags import History
 from odradek.network.protocol.errors import ApiError
 
-ReadBatches = Callable[[Partition, int, range], Iterable[object]]
-"""The batches that a broker has for some offsets of a partition."""
+ReadBatch = Callable[[Partition, int, int], object]
+"""The batch that a broker has for an offset of a partition, or None."""
 _LATEST = -1
+
+
+def needs_comparison(partition: Partition, log: PartitionLog) -> bool:
+    """Never on a cluster that has had neither a restore nor a directory from elsewhere."""
+    return partition.replica.state.history is not History.OWN or _precedes_fork(partition, log)
+
+
+def _precedes_fork(partition: Partition, log: PartitionLog) -> bool:
+    """Whether an election has since chosen among forked logs. The leader's then stands."""
+    return log.latest_epoch is not None and log.latest_epoch < partition.replica.state.guidance.forked_epoch
 
 
 @dataclass(frozen=True, slots=True)
 class Histories:
     """Used under the fetcher's lock. Methods raise what the leader and the log raise."""
 
-    read: ReadBatches
+    read: ReadBatch
     truncation: Truncation
 
     def compare(self, partition: Partition, log: PartitionLog) -> bool:
         """Whether the follower may fetch. If not, it has disputed its leader, or its history says that it stays out."""
-        history = partition.replica.state.history
-        if history is History.OWN or history.stays_out:
-            return history is History.OWN
+        history, is_decided = partition.replica.state.history, _precedes_fork(partition, log)
+        if history is History.FOREIGN or (history is History.AHEAD and not is_decided):
+            return False
+        if not needs_comparison(partition, log):
+            return True
         own_end = log.log_end_offset
         later = (each.start_offset for each in log.leader_epoch_cache.entries if each.epoch > partition.leader_epoch)
         by_epochs = self.truncation.common_end(partition, log, next(later, own_end))
         end, is_shown = self._shared_end(partition, log, by_epochs)
-        if history is History.NEWER and end < own_end:
+        if history is History.NEWER and end < own_end and not is_decided:
             leader_end = self.truncation.leader.offset(partition.topic_partition, _LATEST, partition.leader_epoch)
-            if self.truncation.disputes(partition, log, end, leader_end):
+            if leader_end <= end and self.truncation.dispute(partition, log, end):
                 return False
             if self._outranks(partition, log, leader_end):
-                partition.replica.take(events.HistoryFound(History.AHEAD))
-                partition.tidy_marker()
+                _set_history(partition, History.AHEAD)
                 self.truncation.report(partition)
                 return False
-        if end < by_epochs or (history is History.UNPROVEN and not is_shown and end < log.high_watermark):
+        if end < by_epochs or (history is History.ADOPTED and not is_shown and end < log.high_watermark):
             self.truncation.give_up(partition, log, end)
-        partition.replica.take(events.HistoryFound(History.OWN))
+        _set_history(partition, History.OWN)
         return True
 
     def finds_reused_epoch(self, partition: Partition, log: PartitionLog, offset: int) -> bool:
@@ -74,7 +85,7 @@ class Histories:
         end = self.truncation.common_end(partition, log, offset)
         if end <= log.log_start_offset or self._has_same_batch(partition, log, end - 1) is not False:
             return False
-        partition.replica.take(events.HistoryFound(History.NEWER))
+        _set_history(partition, History.NEWER)
         return True
 
     def _shared_end(self, partition: Partition, log: PartitionLog, end: int) -> tuple[int, bool]:
@@ -94,10 +105,7 @@ class Histories:
         own = log.reading(lambda: stored_batch(log.local.segments, offset))
         if own is None or shows_compaction(own, min(offset, own.base_offset)):
             return None
-        try:
-            [theirs] = self.read(partition, partition.leader_id or 0, range(offset, offset + 1)) or [None]
-        except (ApiError, CorruptRecordError):
-            return None
+        theirs = self.read(partition, partition.leader_id or 0, offset)
         if not isinstance(theirs, RecordBatch) or shows_compaction(theirs, min(offset, theirs.base_offset)):
             return None
         if not (own.record_count and theirs.record_count):
@@ -113,3 +121,8 @@ class Histories:
         if not isinstance(answer, EpochEndOffset):
             raise ApiError(answer)
         return answer.end_offset >= leader_end
+
+
+def _set_history(partition: Partition, history: History) -> None:
+    partition.replica.take(events.HistoryFound(history))
+    partition.tidy_marker()

@@ -96,7 +96,12 @@ class Truncation:
         if not own.guidance.is_guarded or own.guidance.unclean_epoch > epoch:
             return False
         offset = self.common_end(partition, log, offset)
-        if leader_high_watermark > offset or partition.leader_id is None:
+        return leader_high_watermark <= offset and self.dispute(partition, log, offset)
+
+    def dispute(self, partition: Partition, log: PartitionLog, offset: int) -> bool:
+        """Ask for another leader, since this one has no records from `offset` on. False if no controller would act."""
+        own = partition.replica.state
+        if not own.guidance.is_guarded or partition.leader_id is None:
             return False
         partition.replica.take(events.Disputes(partition.leader_id, offset))
         if own.dispute is None:

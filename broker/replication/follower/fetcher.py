@@ -21,11 +21,11 @@ from typing import TypeVar
 from odradek.broker.config.versions import MetadataVersion
 from odradek.broker.replication._availability import can_follow
 from odradek.broker.replication._repair.peers import NO_ANSWER
-from odradek.broker.replication._replica.state import History, may_fetch
+from odradek.broker.replication._replica.state import may_fetch
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
 from odradek.broker.replication.follower._deletions import Deletions
-from odradek.broker.replication.follower._histories import Histories, ReadBatches
+from odradek.broker.replication.follower._histories import Histories, ReadBatch, needs_comparison
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
@@ -92,7 +92,7 @@ class FollowerSide:
     report: Callable[[Partition], None] = lambda partition: None
     on_set_aside: Callable[[int], None] = lambda offsets: None
     ask: Callable[[Partition, int], LogSummary | None] = lambda partition, broker: None
-    read: ReadBatches = lambda partition, broker, offsets: ()
+    read: ReadBatch = lambda partition, broker, offset: None
 
 
 class ReplicaFetcher:
@@ -186,8 +186,7 @@ class ReplicaFetcher:
                     continue
                 partition, log = self._partition(tp)
                 latest = None if log is None else log.latest_epoch
-                is_own = partition is None or partition.replica.state.history is History.OWN
-                compares = log is not None and (is_questionable(log) or not is_own)
+                compares = partition and log and (is_questionable(log) or needs_comparison(partition, log))
                 self._states[tp] = PartitionFetchState(
                     initial.topic_id,
                     initial.init_offset,

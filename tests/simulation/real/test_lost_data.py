@@ -7,6 +7,7 @@ from tests.simulation.real import deletions, elections  # noqa: F401  # they add
 from tests.simulation.real.lost_data import SCRIPTS, play
 from tests.simulation.real.lost_data_mutants import CAUGHT_BY, MUTATIONS
 from tests.simulation.real.test_real_brokers import acknowledged, simulate
+from tests.simulation.restores import scripts  # noqa: F401
 
 
 @pytest.mark.parametrize("name", SCRIPTS)

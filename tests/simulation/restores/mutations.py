@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from odradek.broker.replication import partition
-from odradek.broker.replication._replica.state import History
 from odradek.controller import controller
 from odradek.controller.zk.client import ZkClient
+from odradek.network.protocol._replica_tags import History
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch
 from tests.simulation.real.run import freeze_modules
@@ -38,7 +38,7 @@ def an_adopted_log_is_not_compared(patch: Patch) -> None:
     real = partition.history_at_adoption
 
     def trusting(log, leader_epoch):
-        return History.OWN if (found := real(log, leader_epoch)) is History.UNPROVEN else found
+        return History.OWN if (found := real(log, leader_epoch)) is History.ADOPTED else found
 
     patch.setattr(partition, "history_at_adoption", trusting)
 

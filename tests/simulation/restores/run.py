@@ -9,13 +9,15 @@ from odradek.controller._eligibility import BRIEF_WAIT_MS
 from odradek.controller.zk import paths
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.simulation.invariants import Invariant, InvariantBroken
+from tests.simulation.real import scripted_site
 from tests.simulation.real.brokers import Cluster
-from tests.simulation.real.scripted_site import CONFIG, TP
+from tests.simulation.real.files import Directory
+from tests.simulation.real.scripted_site import TP
 from tests.simulation.restores.site import REPLICAS, SESSION_MS, DrawnSite
 from tests.simulation.seeds import Outcome, run_seed
 from tests.simulation.tiered.run import import_tiering
 
-_CONFIG = CONFIG | {
+CONFIG = scripted_site.CONFIG | {
     "zookeeper.session.timeout.ms": str(SESSION_MS),
     "replica.high.watermark.checkpoint.interval.ms": "300",
     "replica.fetch.wait.max.ms": "300",
@@ -98,11 +100,15 @@ def undeclared_restore(site: DrawnSite) -> None:
     if ahead := site.come_to_rest():
         site.counts["replicas that stay out"] += len(ahead)
         _check_staying_out(site, ahead)
+        logs = [site.stored(number, "*.log") for number in ahead]
         site.end(*site.shuffled())
         site.mark_restored()
+        site.start(*ahead)
         if site.come_to_rest():
             raise InvariantBroken(Invariant.RESTORE_COMPARES, "a replica stays out after the remedy")
-        site.check_agreement(ahead)
+        if site.served() not in logs:
+            raise InvariantBroken(Invariant.RESTORE_COMPARES, f"the remedy has elected none of {ahead}")
+        site.check_agreement()
     if site.values == earlier:
         site.check_served(earlier)
     kept = site.set_aside().union(*(site.stored(number, "*.log") for number in REPLICAS))
@@ -130,6 +136,16 @@ def stale_directory(site: DrawnSite) -> None:
     rng, number = site.rng, site.rng.choice(REPLICAS)
     site.write(rng.randint(0, 8))
     site.raise_epochs(*rng.choices(REPLICAS, k=rng.choice((0, 4))))
+    stale, deleted = stale_copy(site, number)
+    site.write(rng.choice((0, 2, 9)))
+    site.counts["stale directories"] += 1
+    _return_with(site, number, stale, without="partition.metadata")
+    if served := set(site.served()).intersection(deleted):
+        raise InvariantBroken(Invariant.TOPIC_IDENTITY, f"{len(served)} records of the deleted topic are served")
+
+
+def stale_copy(site: DrawnSite, number: int) -> tuple[Directory, list[bytes]]:
+    """Delete the topic and create it again. Returns the disk that a broker had before, and the deleted records."""
     site.stop(number)
     stale = site.cluster.disk.copy(site.cluster.brokers[number].directory)
     site.come_to_rest()
@@ -140,11 +156,7 @@ def stale_directory(site: DrawnSite) -> None:
     site.pause(200)
     site.create_topic(site.controller, min_insync_replicas=site.min_isr)
     site.pause(200)
-    site.write(rng.choice((0, 2, 9)))
-    site.counts["stale directories"] += 1
-    _return_with(site, number, stale, without="partition.metadata")
-    if served := set(site.served()).intersection(deleted):
-        raise InvariantBroken(Invariant.TOPIC_IDENTITY, f"{len(served)} records of the deleted topic are served")
+    return stale, deleted
 
 
 def copied_directory(site: DrawnSite) -> None:
@@ -168,7 +180,7 @@ def copied_directory(site: DrawnSite) -> None:
     _return_with(site, number, copied)
 
 
-def _return_with(site: DrawnSite, number: int, content, without: str | None = None) -> None:
+def _return_with(site: DrawnSite, number: int, content: Directory, without: str | None = None) -> None:
     """The other brokers serve meanwhile. The broker is restarted, and the live records stay on every ISR member."""
     site.pause(500)
     site.stop(number)
@@ -205,7 +217,7 @@ class Run:
     """The seeds take turns among the stories."""
 
     def __init__(self, seed: int, directory: Path) -> None:
-        self.cluster = Cluster(seed, directory, 4, _CONFIG)
+        self.cluster = Cluster(seed, directory, 4, CONFIG)
         self.counts: Counter[str] = Counter()
 
     def go(self) -> None:

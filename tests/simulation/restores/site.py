@@ -49,9 +49,9 @@ class DrawnSite(Site):
     def pause(self, ms: int) -> None:
         self.cluster.runtime.run_for(ms)
 
-    def create(self) -> None:
+    def create(self, **config: str) -> None:
         """Broker 4 has no replica, and takes no further part."""
-        self.begin(0, min_insync_replicas=self.min_isr)
+        self.begin(0, min_insync_replicas=self.min_isr, **config)
         self.stop(4)
         self.wait(lambda: paths.CONTROLLER in self.cluster.zookeeper.nodes)
         self.write(2)
@@ -165,8 +165,7 @@ class DrawnSite(Site):
         if lost := [value for value in values if value not in served]:
             raise InvariantBroken(invariant, f"leader {self.state.leader} lacks {len(lost)} records, from {lost[0]} on")
 
-    def check_agreement(self, numbers: list[int] | None = None) -> None:
-        """Of these replicas, or of the ISR."""
-        for number in numbers or self.state.isr:
+    def check_agreement(self) -> None:
+        for number in self.state.isr:
             if self.stored(number, "*.log") != self.served():
                 raise InvariantBroken(Invariant.REPLICAS_AGREE, f"broker {number} differs from its leader")

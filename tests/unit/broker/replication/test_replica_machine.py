@@ -13,7 +13,6 @@ from odradek.broker.replication._replica.state import (
     UNGUARDED,
     Disk,
     Dispute,
-    History,
     Membership,
     ReplicaState,
     Role,
@@ -24,7 +23,7 @@ from odradek.broker.replication._replica.state import (
     may_serve,
     must_describe_log,
 )
-from odradek.network.protocol._replica_tags import Doubt, Guidance
+from odradek.network.protocol._replica_tags import Doubt, Guidance, History
 
 EPOCH, BOTH = 5, (False, True)
 STATES = [
@@ -34,11 +33,9 @@ STATES = [
     )
 ]
 STATES += [ReplicaState(role, doubt=Doubt.UNSURE, history=history) for role, history in product(Role, History)]
-RESTORED = Guidance(is_restored=True)
 EVENTS = [
     *(e.Started(*each) for each in product(Doubt, History)),
     *map(e.HistoryFound, History),
-    e.Told(EPOCH + 1, RESTORED, False),
     *(e.Told(EPOCH + 1, GUARDED, *each) for each in product(BOTH, BOTH, e.Finding)),
     *(e.Leads(EPOCH, 9, *each) for each in product(BOTH, repeat=4)),
     *(e.IsrChanged(*each) for each in product((EPOCH - 1, EPOCH), BOTH)),
@@ -52,7 +49,7 @@ ROLES = {e.Leads: Role.LEADER, e.Follows: Role.FOLLOWER, e.LeaderGone: Role.CAND
 MAY_CHANGE = {
     e.Started: "doubt history dispute",
     e.HistoryFound: "doubt history dispute",
-    e.Told: "leader_epoch guidance unclean_epoch doubt membership store_wait history",
+    e.Told: "leader_epoch guidance unclean_epoch doubt membership store_wait",
     e.Leads: "role doubt store_wait dispute has_eligible unclean_epoch led_from led_up_to history",
     e.Follows: "role dispute led_up_to",
     e.LeaderGone: "role led_up_to",
@@ -156,8 +153,7 @@ def test_a_leader_that_is_elected_again_without_having_stepped_down_goes_on_serv
 
 
 @pytest.mark.parametrize("history", History)
-def test_a_comparison_after_a_restore_takes_in_every_log_but_another_topics(history):
+def test_a_log_that_stays_out_of_the_isr_neither_serves_nor_leads_unless_it_is_chosen(history):
     started = after(e.Started(Doubt.NONE, history), e.Told(EPOCH, GUARDED, True), e.Follows())
     assert (started.history, may_serve(started), may_lead(started)) == (history, *[not history.stays_out] * 2)
-    compared = transition(started, e.Told(EPOCH + 1_000, RESTORED, True))
-    assert compared.history is (History.FOREIGN if history is History.FOREIGN else History.UNPROVEN)
+    assert transition(started, e.Leads(EPOCH + 1, 9)).history is History.OWN
