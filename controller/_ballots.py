@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from odradek.controller._eligibility import Ballot, Verdict, admitted, with_eligibility
+from odradek.controller._eligibility import Ballot, Verdict, barred_of, with_eligibility
 from odradek.controller.zk._registrations import LogEnd, Registration
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState, _Eligibility
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Report
+from odradek.network.protocol._replica_tags import Doubt, Report
 
 
 class _Cluster(Protocol):
@@ -101,18 +101,21 @@ class Ballots:
             return None
         replicas, online = self._cluster.replicas(partition), self._cluster.online_replicas(partition)
         found, now = self.reports.get(partition, {}), self.timing.now_ms()
+        reports = {broker: found[broker] for broker in replicas if broker in found and broker in online}
+        barred = barred_of(reports, replicas, state)
         stops = ((broker, self._acknowledged.get(broker, {}).get(partition)) for broker in replicas)
         return Ballot(
             replicas,
             state,
             online,
-            admitted({each: found[each] for each in replicas if each in found and each in online}, replicas, state),
+            reports | dict.fromkeys(barred, Report(doubt=Doubt.LOST)),
             self.min_isr(partition.topic),
             is_disputed=partition in self.disputed,
             acknowledged={broker: end for broker, end in stops if end is not None},
             ages_ms={broker: now - self._changed_ms.get(broker, now) for broker in replicas},
             open_ms=now - self._opened_ms.get(partition, now),
             long_wait_ms=self.timing.long_wait_ms,
+            barred=barred,
         )
 
     def successor(

@@ -72,11 +72,17 @@ def candidates_of(state: PartitionState, replicas: Collection[int]) -> list[int]
     return [each for group in (state.isr, state.eligibility.replicas) for each in replicas if each in group]
 
 
-def admitted(reports: Mapping[int, Report], replicas: Collection[int], state: PartitionState) -> Mapping[int, Report]:
-    """A log that stays out of the ISR counts as lost, unless an operator has chosen it or no replica has any other."""
-    barred = (History.FOREIGN,) if state.eligibility.is_declared else (History.FOREIGN, History.AHEAD)
-    out = [broker for broker, report in reports.items() if report.history in barred]
-    return reports if len(out) == len(replicas) else {**reports, **dict.fromkeys(out, Report(doubt=Doubt.LOST))}
+def barred_of(reports: Mapping[int, Report], replicas: Collection[int], state: PartitionState) -> frozenset[int]:
+    """The replicas that must not lead: those that stay out of the ISR.
+
+    An operator's word admits one that is `AHEAD`. If no replica has another log, all that can lead are admitted.
+    """
+    kinds = [each for each in History if each.stays_out]
+    out = {broker: report.history for broker, report in reports.items() if report.history in kinds}
+    if state.eligibility.is_declared:
+        out = {broker: history for broker, history in out.items() if history != History.AHEAD}
+    has_others = len(out) < len(replicas)
+    return frozenset(broker for broker, history in out.items() if has_others or history == History.MISMATCHED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +114,8 @@ class Ballot:
     open_ms: int = 0
     """For how long this controller has been asking for reports."""
     long_wait_ms: int = 0
+    barred: frozenset[int] = frozenset()
+    """See `barred_of`. Their `reports` are those of replicas that have lost their logs."""
 
     @cached_property
     def candidates(self) -> list[int]:
@@ -141,7 +149,7 @@ class Ballot:
         if (awaited := self._awaited()) and (left := self._left_for_others()) != 0:
             return Verdict(awaited=awaited, wait_ms=left)
         leader = self._best_in_doubt()
-        return Verdict(leader, (leader,))
+        return Verdict() if leader in self.barred else Verdict(leader, (leader,))
 
     def unclean_wait(self) -> Verdict | None:
         """What an unclean election waits for, unless an operator asks for it."""
@@ -158,7 +166,8 @@ class Ballot:
         """The leader of an unclean election, or `NO_LEADER`. Only an operator elects a log that was lost whole."""
         if self.choice.leader != NO_LEADER:
             return self.choice.leader
-        best = self._best(self.reports) if self.reports else NO_LEADER
+        admitted = [each for each in self.reports if each not in self.barred]
+        best = self._best(admitted) if admitted else NO_LEADER
         if best != NO_LEADER and not (self.reports[best].doubt == Doubt.LOST and self._is_empty(best)):
             return best
         return next(iter(self.silent), best) if is_forced else NO_LEADER
@@ -333,6 +342,6 @@ class Ballot:
             reaches = report.end_offset >= self._deleted
             is_relied_on = report.doubt != Doubt.LOST and broker in self.candidates
             log = reaches, report.last_epoch, report.end_offset, -self.missing(broker)
-            return report.history == History.AHEAD, *log, is_relied_on, -report.doubt
+            return broker not in self.barred, report.history == History.AHEAD, *log, is_relied_on, -report.doubt
 
         return max(brokers, key=rank)

@@ -12,7 +12,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from odradek.broker.replication._health.reports import ahead_replicas
+from odradek.broker.replication._health.reports import outside_replicas
 from odradek.broker.replication._repair.compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.cluster_action import require_cluster
@@ -73,8 +73,8 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
         response.remote_store, response.remote_problem = broker.config["odradek.remote.store"], tiering.problem() or ""
     if is_tagged(call.request) and manager.peers is not None:
         held = held_back(manager.log_manager, manager.partitions, manager.peers)
-        ahead = ahead_replicas(manager.partitions.online())
-        response.unknown_tags = tags_of(HeldBack(partitions=list(held), ahead=ahead))
+        outside = outside_replicas(manager.partitions.online())
+        response.unknown_tags = tags_of(HeldBack(partitions=list(held), outside=outside))
     if starts_scrub:
         logs = manager.log_manager.all_logs()
         manager.log_manager.scrubber.request({log.topic_partition for log in logs} if wanted is None else wanted)

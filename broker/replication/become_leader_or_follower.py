@@ -29,7 +29,7 @@ from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.log.errors import StorageError
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Guidance, Reports, carried, is_tagged, tags_of
+from odradek.network.protocol._replica_tags import Guidance, History, Reports, carried, is_tagged, tags_of
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrPartitionError,
@@ -239,6 +239,8 @@ class RoleChanges:
         known_id = partition.known_topic_id()
         if has_id and known_id is not None and known_id != topic_id:
             logger.error("%s: the topic id from the controller does not match the log's topic id", tp)
+            if loaded is not None:
+                partition.replica.take(events.HistoryFound(History.MISMATCHED))
             return ErrorCode.INCONSISTENT_TOPIC_ID
         if state.leader_epoch > partition.leader_epoch:
             if manager.broker_id in state.replicas:

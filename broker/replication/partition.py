@@ -33,6 +33,7 @@ from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records._append_types import CheckedBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import History
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -262,6 +263,8 @@ class Partition:
             if topic_id != ZERO_UUID and self.log.topic_id is None and self.log.latest_epoch is not None:
                 found = history_at_adoption(self.log, self.replica.state.leader_epoch)
                 self.replica.take(events.HistoryFound(found))
+            elif self.replica.state.history is History.MISMATCHED:  # a controller has since told the log's own id
+                self.replica.take(events.HistoryFound(History.OWN))
         store_history(self.log, self.replica.state.history)  # before the topic id, with which it would be evidence
         if topic_id != ZERO_UUID:
             self.assign_topic_id(topic_id)

@@ -223,9 +223,9 @@ def _size_of(check: SegmentCheck) -> int:
 
 
 def _shows_changed_offset(segment: LogSegment, whole: SegmentCheck, bounded: SegmentCheck) -> bool:
-    """A batch that others follow in order has its own offset, so without damage only the last one can have moved."""
+    """Without damage, only a last batch that does not continue the one before it can have moved."""
     if whole.damage:
         return len(bounded.intact) >= len(whole.intact)
     file, position = segment.records.open(), _size_of(bounded)
-    length = int.from_bytes(pread_fully(file.fd, LOG_OVERHEAD, position)[-4:])
-    return position + LOG_OVERHEAD + length >= _size_of(whole)
+    base_offset, length, *_ = HEADER.unpack_from(pread_fully(file.fd, LOG_OVERHEAD, position).ljust(HEADER_SIZE))
+    return base_offset != _end_of(bounded) and position + LOG_OVERHEAD + length >= _size_of(whole)

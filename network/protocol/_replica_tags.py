@@ -57,11 +57,13 @@ class History(IntEnum):
     """It was `NEWER`, and the leader has gone on with other records. It stays as it is until an operator chooses."""
     FOREIGN = 4
     """It had no topic id, and later leader epochs than the partition. It stays as it is until it is removed."""
+    MISMATCHED = 5
+    """It has the id of another topic of the same name, so the replica does not use it."""
 
     @property
     def stays_out(self) -> bool:
         """Of the ISR."""
-        return self in (History.AHEAD, History.FOREIGN)
+        return self in (History.AHEAD, History.FOREIGN, History.MISMATCHED)
 
 
 class Guidance(Message, flexible=0):
@@ -203,7 +205,7 @@ class HeldPartition(Struct):
     absent: list[int] = array(int32)
 
 
-class AheadReplica(Struct):
+class OutsideReplica(Struct):
     topic: str = string()
     partition: int = int32()
     directory: str = string()
@@ -215,8 +217,8 @@ class HeldBack(Message, flexible=0):
 
     partitions: list[HeldPartition] = array(HeldPartition)
     """Its logs that keep tombstones or transaction markers for such replicas."""
-    ahead: list[AheadReplica] = array(AheadReplica, tag=0)
-    """Its replicas that stay outside, because their logs are ahead of their leaders'."""
+    outside: list[OutsideReplica] = array(OutsideReplica, tag=0)
+    """Its replicas whose `History` keeps them outside."""
 
 
 class GiveUp(Message, flexible=0):

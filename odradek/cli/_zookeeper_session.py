@@ -13,7 +13,7 @@ from odradek.client.errors import CommandError
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.embedded import snapshots
-from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.controller.zk.kazoo_session import KazooSession, split_connect_string
 from odradek.controller.zk.payloads import PayloadError
 from odradek.controller.zk.session import ConnectTimeoutError, ZkError
 from odradek.dev._socket_zookeeper import SocketZooKeeper
@@ -28,10 +28,12 @@ _UNUSED_ADDRESS = "127.0.0.1:2181"
 def connected(
     connect: str | None, directory: Path | None, config_file: Path | None
 ) -> Iterator[tuple[ZkClient, KafkaConfig]]:
-    """With neither `connect` nor `directory`, the address is that in the broker's `config_file`."""
+    """A broker's `config_file` gives the address if there is no other, and the chroot within a `directory`."""
     with ExitStack() as stack:
-        given, socket_path = _UNUSED_ADDRESS if directory is not None else connect, None
-        config = KafkaConfig(read_properties(config_file, {} if given is None else {"zookeeper.connect": given}))
+        properties, socket_path = read_properties(config_file, {}), None
+        if directory is not None:
+            connect = _UNUSED_ADDRESS + split_connect_string(properties.get("zookeeper.connect", ""))[1]
+        config = KafkaConfig(properties if connect is None else properties | {"zookeeper.connect": connect})
         if directory is not None:
             if (directory / "zookeeper").is_dir():  # the data directory of `odradek dev`
                 directory /= "zookeeper"

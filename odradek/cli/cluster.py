@@ -21,6 +21,7 @@ from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
+from odradek.network.protocol._replica_tags import History
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
@@ -76,7 +77,7 @@ def cluster_id(bootstrap_server: str) -> None:
 @click.option(
     "--zookeeper-config",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    help="A broker's server.properties, for the address, the TLS and ACL settings and the session timeout.",
+    help="A broker's server.properties, for the address and chroot, the TLS and ACL settings and the session timeout.",
 )
 @click.option(
     "--wait-ms",
@@ -277,9 +278,14 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
             }
             for tp, standing, text in waits(picture.metadata)
         ],
-        "ahead": [
-            {"partition": f"{each.topic}-{each.partition}", "broker": broker, "directory": each.directory}
-            for broker, each in picture._ahead
+        "kept_out_of_isr": [
+            {
+                "partition": f"{each.topic}-{each.partition}",
+                "broker": broker,
+                "directory": each.directory,
+                "reason": History(each.history).name.lower(),
+            }
+            for broker, each in picture._outside
         ],
         "under_replicated": list(map(str, picture.under_replicated)),
         "under_min_isr": list(map(str, picture.under_min_isr)),

@@ -24,7 +24,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.protocol._replica_tags import MARK, AheadReplica, HeldBack, History, carried
+from odradek.network.protocol._replica_tags import MARK, HeldBack, History, OutsideReplica, carried
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
@@ -37,13 +37,15 @@ _NAMED = 5
 _FORBIDDEN = (
     "no permission for the cluster (CLUSTER_AUTHORIZATION_FAILED); the health check requires Describe on the cluster"
 )
-_AHEAD = {
+_OUTSIDE = {
     History.AHEAD: "replicas that are ahead of their leaders stay out of the ISR. To keep their records, as after a "
     "restore of ZooKeeper, stop all brokers, run `odradek cluster mark-restored`, and start these brokers first; the "
     "leaders' other records are then set aside. To keep the leaders' records, stop the broker and move the directory "
     "out of log.dirs",
     History.FOREIGN: "replicas that had no topic id and are ahead of their leaders stay out of the ISR, since they may "
     "be of a deleted topic. Stop the broker and move the directory out of log.dirs",
+    History.MISMATCHED: "replicas have the directory of another topic of the same name, and do not serve. Stop the "
+    "broker and move the directory out of log.dirs",
 }
 
 
@@ -115,8 +117,8 @@ class Picture:
     _unscrubbed: list[int] = field(default_factory=list)
     """The brokers that have not checked all their logs yet."""
     _unchecked: list[str] = field(default_factory=list)
-    _ahead: list[tuple[int, AheadReplica]] = field(default_factory=list)
-    """The replicas that stay out of the ISR because they are ahead of their leaders, each with its broker."""
+    _outside: list[tuple[int, OutsideReplica]] = field(default_factory=list)
+    """The replicas that stay out of the ISR because of what their directories hold, each with its broker."""
 
     @property
     def partitions(self) -> dict[TopicPartition, PartitionMetadata]:
@@ -206,10 +208,10 @@ def look(client: ClusterClient) -> Picture:
             seen = ClusterMetadata.of(client.call_broker(broker, MetadataRequest(topics=[]), _TIMEOUT_MS))
             picture.seen[broker] = frozenset(seen.brokers)
             picture.disks += _disks(client, broker)
+            held_back = _held_back(client, broker)
+            picture._outside += [(broker, each) for each in held_back.outside]
             if picture.under_replicated:
-                held_back = _held_back(client, broker)
                 picture._held_back |= {TopicPartition(it.topic, it.partition): it.absent for it in held_back.partitions}
-                picture._ahead += [(broker, each) for each in held_back.ahead]
             asked = DescribeLogDirsRequest(topics=[], include_tiers=True, include_damage=True)
             tiers = client.call_broker(broker, asked, _TIMEOUT_MS)
             answers[broker] = tiers
@@ -273,9 +275,9 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
             f"{counted(len(picture.under_replicated), 'partition')} under-replicated",
             picture.under_replicated,
         )
-    for history, text in _AHEAD.items():
-        if ahead := [f"{it.directory} on broker {n}" for n, it in picture._ahead if it.history == history]:
-            tell(Severity.WARNING, text, ahead)
+    for history, text in _OUTSIDE.items():
+        if outside := [f"{it.directory} on broker {n}" for n, it in picture._outside if it.history == history]:
+            tell(Severity.WARNING, text, outside)
     if held := picture._held_back:
         absent = sorted({broker for brokers in held.values() for broker in brokers})
         who = f"broker{'s' * (len(absent) > 1)} {', '.join(map(str, absent))}"

@@ -26,7 +26,8 @@ class Restorable(Orders):
     def __init__(self, directory):
         self.data, self.backup, (self.port,) = directory / "zookeeper", directory / "backup", free_ports(1)
         self._start_zookeeper()
-        super().__init__(directory, self.server.connect)
+        self.connect = f"{self.server.connect}/chroot"
+        super().__init__(directory, self.connect)
 
     def _start_zookeeper(self):
         self.server = EmbeddedZooKeeper(self.data, self.port, self.data.with_suffix(".log"))
@@ -44,7 +45,7 @@ class Restorable(Orders):
         self._start_zookeeper()
 
     def mark_restored(self, *options):
-        return run("cluster", "mark-restored", "--zookeeper", self.server.connect, *options)
+        return run("cluster", "mark-restored", "--zookeeper", self.connect, *options)
 
     def restart(self, *numbers):
         for number in numbers:
@@ -116,7 +117,7 @@ def test_a_declared_restore_waits_for_the_replicas_each_time(orders):
 def test_the_command_changes_nothing_while_a_broker_runs(orders):
     assert "ZooKeeper has no cluster at" in orders.mark_restored().err
     orders.begin()
-    with zookeeper_client(orders.server.connect) as client:
+    with zookeeper_client(orders.connect) as client:
         before = client.exists("/admin").pzxid
         done = orders.mark_restored("--wait-ms", "500")
         assert (done.code, client.exists("/admin").pzxid) == (1, before)
@@ -124,7 +125,11 @@ def test_the_command_changes_nothing_while_a_broker_runs(orders):
     assert run("cluster", "mark-restored").code == 2
     orders.stop_in_order(0, 1, 2)
     orders.server.stop()
-    assert run("cluster", "mark-restored", "--zookeeper-dir", str(orders.data), "--json").json["marked"] is True
+    file = orders.brokers[0].directory / "server.properties"
+    done = run(
+        "cluster", "mark-restored", "--zookeeper-dir", str(orders.data), "--zookeeper-config", str(file), "--json"
+    )
+    assert done.json["marked"] is True
 
 
 def test_without_the_command_a_leader_that_has_taken_no_write_yields(orders):
@@ -183,6 +188,10 @@ def test_the_directory_of_a_deleted_topic_is_no_restore(orders, tmp_path, earlie
     orders.stop_in_order(2)
     shutil.rmtree(replica)
     (tmp_path / "stale").rename(replica)
+    orders.bring_back(2)
+    eventually(lambda: "the directory of another topic of the same name" in orders.health().out)
+    assert "damaged" not in orders.health().out
+    orders.stop_in_order(2)
     (replica / "partition.metadata").unlink()
 
     orders.bring_back(2)

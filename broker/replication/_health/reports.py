@@ -23,10 +23,10 @@ from odradek.log.partition._missing import GAPS
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import (
-    AheadReplica,
     Doubt,
     EpochStart,
     EpochWish,
+    OutsideReplica,
     Report,
     Reports,
     StalledReplica,
@@ -58,13 +58,15 @@ def reports_of(broker_epoch: int, asked: Iterable[Partition]) -> Reports:
     return reports
 
 
-def ahead_replicas(partitions: Iterable[Partition]) -> list[AheadReplica]:
+def outside_replicas(partitions: Iterable[Partition]) -> list[OutsideReplica]:
     """For `odradek cluster health`."""
     found = []
     for partition in partitions:
-        log, history, (topic, number) = partition.log, partition.replica.state.history, partition.topic_partition
-        if log is not None and history.stays_out:
-            found.append(AheadReplica(topic=topic, partition=number, directory=log.directory, history=history))
+        history, tp = partition.replica.state.history, partition.topic_partition
+        if history.stays_out and (log := partition.environment.log_manager.get_log(tp)) is not None:
+            found.append(
+                OutsideReplica(topic=tp.topic, partition=tp.partition, directory=log.directory, history=history)
+            )
     return found
 
 
@@ -77,10 +79,9 @@ def add_reports(reports: Reports, more: Reports) -> None:
 def _report(partition: Partition) -> Report:
     log, own, (topic, number) = partition.log, partition.replica.state, partition.topic_partition
     report = Report(topic=topic, partition=number, leader_epoch=own.leader_epoch, doubt=Doubt.LOST)
-    report.resigns = resigns(own)
+    report.resigns, report.history = resigns(own), own.history
     if log is None:
         return report
-    report.history = own.history
     start, end = log.log_start_offset, log.log_end_offset
     if log.gap_offset is not None and log.gap_offset >= partition.environment.log_manager.first_dirty_offset(log):
         end = log.gap_offset

@@ -88,7 +88,7 @@ class Disputes(NamedTuple):
 
 
 class HistoryFound(NamedTuple):
-    """The log has adopted its topic id, or has been compared with the leader's."""
+    """The log has another topic id, has adopted one, or has been compared with the leader's."""
 
     history: History
 

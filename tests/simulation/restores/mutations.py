@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from copy import copy
+
 from odradek.broker.replication import partition
+from odradek.broker.replication._health import last_run
 from odradek.controller import controller
-from odradek.controller.zk.client import ZkClient
 from odradek.network.protocol._replica_tags import History
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch
@@ -24,8 +26,14 @@ def the_controller_ignores_the_mark(patch: Patch) -> None:
 
 @mutation(Invariant.NO_FALSE_RESTORE)
 def a_start_voids_the_state_of_a_serving_leader(patch: Patch) -> None:
-    real = ZkClient.broker_ids
-    patch.setattr(ZkClient, "broker_ids", lambda self: real(self) if self.session._process.broker.serving else [])
+    real = last_run.void_older_states
+
+    def seeing_no_broker(zk, *arguments, **named):
+        blind = copy(zk)
+        blind.broker_ids = list
+        return real(blind, *arguments, **named)
+
+    patch.setattr(last_run, "void_older_states", seeing_no_broker)
 
 
 @mutation(Invariant.NO_FALSE_RESTORE)

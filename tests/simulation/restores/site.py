@@ -137,7 +137,7 @@ class DrawnSite(Site):
     def reported_ahead(self) -> list[int]:
         """What `odradek cluster health` asks."""
         request = DescribeLogDirsRequest(topics=[], unknown_tags=MARK)
-        return [number for number in self.up if carried(self.ask(number, request, 4), HeldBack).ahead]
+        return [number for number in self.up if carried(self.ask(number, request, 4), HeldBack).outside]
 
     def segments(self, number: int) -> dict[str, bytes]:
         files = Path(self.cluster.brokers[number].directory).glob(f"*/{TP}/*.log")

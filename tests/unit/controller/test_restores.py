@@ -1,10 +1,10 @@
-"""The znodes of restores and of missed deletions, and which reports a comparison admits."""
+"""The znodes of restores and of missed deletions, and which replicas an election bars."""
 
 from dataclasses import replace
 
 import pytest
 
-from odradek.controller._eligibility import admitted, voided, with_eligibility
+from odradek.controller._eligibility import barred_of, voided, with_eligibility
 from odradek.controller.zk import paths
 from odradek.controller.zk._eligible import decode_eligibility, encode_eligibility
 from odradek.controller.zk._log_starts import LogStart, read_starts, write_starts
@@ -12,7 +12,7 @@ from odradek.controller.zk._restore_mark import RESTORE_MARK, try_mark
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.payloads import PartitionState, _Eligibility
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Doubt, History, Report
+from odradek.network.protocol._replica_tags import History, Report
 from odradek.timer.clock import SystemClock
 from tests.simulation.zookeeper import ModelSession, ZooKeeperModel
 
@@ -75,16 +75,16 @@ def test_a_missed_start_lasts_for_one_state_and_a_fork_until_all_replicas_are_in
 
 
 @pytest.mark.parametrize(
-    ("histories", "state", "lost"),
+    ("histories", "state", "barred"),
     [
         ((History.OWN, History.AHEAD, History.FOREIGN), STATE, [2, 3]),
         ((History.NEWER, History.AHEAD, History.FOREIGN), voided(STATE, 4), [2, 3]),
         ((History.ADOPTED, History.AHEAD, History.FOREIGN), voided(STATE, 4, is_declared=True), [3]),
         ((History.FOREIGN, History.FOREIGN), STATE, [1, 2]),
         ((History.FOREIGN, History.FOREIGN, History.FOREIGN), STATE, []),
+        ((History.FOREIGN, History.MISMATCHED, History.MISMATCHED), STATE, [2, 3]),
     ],
 )
-def test_a_log_that_stays_out_counts_only_by_an_operators_word_or_if_there_is_no_other(histories, state, lost):
+def test_a_log_that_stays_out_leads_only_by_an_operators_word_or_if_there_is_no_other(histories, state, barred):
     reports = {broker: Report(end_offset=9, history=each) for broker, each in enumerate(histories, 1)}
-    found = admitted(reports, REPLICAS, state)
-    assert [broker for broker, each in found.items() if (each.doubt, each.end_offset) == (Doubt.LOST, 0)] == lost
+    assert sorted(barred_of(reports, REPLICAS, state)) == barred

@@ -189,13 +189,14 @@ def test_a_flushed_last_batch_with_a_changed_header_is_damage_and_keeps_its_offs
         harness.stop(log)
 
 
-def test_the_recovery_point_of_another_log_cuts_no_intact_batches(harness):
+@pytest.mark.parametrize("recovery_point", [1, 3, 5])
+def test_the_recovery_point_of_another_log_cuts_no_intact_batches(harness, recovery_point):
     """A partition directory that was copied in meets the checkpoint of the one that it has replaced."""
     log = _open(harness)
     for _ in range(3):
         _put(log, (b"a", b"value"), (b"b", b"value"))
     harness.stop(log)
-    log = _open(harness, recovery_point=3)
+    log = _open(harness, recovery_point=recovery_point)
     assert (log.log_end_offset, log.is_shortened, damaged_offsets(log)) == (6, False, [])
 
 
