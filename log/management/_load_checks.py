@@ -228,4 +228,4 @@ def _shows_changed_offset(segment: LogSegment, whole: SegmentCheck, bounded: Seg
         return len(bounded.intact) >= len(whole.intact)
     file, position = segment.records.open(), _size_of(bounded)
     base_offset, length, *_ = HEADER.unpack_from(pread_fully(file.fd, LOG_OVERHEAD, position).ljust(HEADER_SIZE))
-    return base_offset != _end_of(bounded) and position + LOG_OVERHEAD + length >= _size_of(whole)
+    return bool(base_offset != _end_of(bounded) and position + LOG_OVERHEAD + length >= _size_of(whole))
