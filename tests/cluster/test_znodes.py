@@ -17,7 +17,7 @@ from tests.support.zookeeper import zookeeper_client
 from tests.support.zookeeper_servers import ZooKeepers, zookeeper_kinds
 
 # Of each cluster, each start or each topic its own.
-OWN = {"timestamp", "topic_id", "id", "port", "endpoints"}
+OWN = {"broker_epoch", "timestamp", "topic_id", "id", "port", "endpoints"}
 SETTINGS = {"auto.leader.rebalance.enable": "false", "transaction.state.log.num.partitions": "2"}
 Znodes = dict[str, Any]
 
