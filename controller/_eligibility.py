@@ -10,8 +10,8 @@ commit. Each had every committed record. Whether it still has them, only its rep
 | enough candidates to include a complete one, or all replicas          | the best of them                             |
 | otherwise                                                             | none: wait for the other replicas            |
 
-The best log is the one whose last record has the highest leader epoch, and then the longest. These waits end by
-themselves:
+The best log is the one whose last record has the highest leader epoch, and then the longest. A replica whose `History`
+keeps it out of the ISR does not lead (`barred_of`). These waits end by themselves:
 
 | awaited                                                               | at most                                      |
 |-----------------------------------------------------------------------|----------------------------------------------|

@@ -8,12 +8,7 @@ from contextlib import suppress
 from functools import partial
 
 from odradek.broker.replication._availability import is_free, when_free
-from odradek.broker.replication._replica.state import (
-    awaits_controller,
-    must_describe_log,
-    needs_epoch,
-    resigns,
-)
+from odradek.broker.replication._replica.state import awaits_controller, must_describe_log, needs_epoch, resigns
 from odradek.broker.replication.isr.alter_partition import Channel
 from odradek.broker.replication.partition import Partition
 from odradek.log.errors import StorageError
