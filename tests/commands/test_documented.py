@@ -44,6 +44,8 @@ SHORT_FORMS = {
     "tests.simulation.operators.mutations": ["--seeds 300 no_election_waits_for_the_last_leader"],
     "tests.simulation.real.drawn_damage": ["0 1"],
     "tests.simulation.real.mutations": ["--seeds 40 an_abort_commits"],
+    "tests.simulation.restores": ["0 1"],
+    "tests.simulation.restores.mutations": ["an_adopted_log_is_not_compared"],
     "tests.simulation.tiered": ["0 1"],
     "tests.simulation.tiered.mutations": ["local_retention_does_not_wait_for_the_upload"],
     "tests.site.generated": [""],
