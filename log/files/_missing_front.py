@@ -13,6 +13,8 @@ from odradek.log.files.checkpoint import _read_checked, _write_checked, fsync_di
 from odradek.log.files.handles import unlink_if_exists
 
 MISSING_FRONT = "missing-log-front"
+NO_FRONT = range(0)
+"""One object for the thousands of logs that miss nothing."""
 
 
 def read_missing_front(directory: str) -> range | None:
@@ -20,7 +22,7 @@ def read_missing_front(directory: str) -> range | None:
     path = os.path.join(directory, MISSING_FRONT)
     lines = _read_checked(path)
     if lines is None:
-        return None if watched(os.path.exists, path) else range(0)
+        return None if watched(os.path.exists, path) else NO_FRONT
     return range(int(lines[0]), int(lines[1]))
 
 

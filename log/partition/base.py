@@ -18,6 +18,7 @@ from odradek.log.errors import (
     _LostFileError,
 )
 from odradek.log.files._damage_file import Damage
+from odradek.log.files._missing_front import NO_FRONT
 from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, DirectoryKind, is_of_segment, offset_of, parse_dir_name
 from odradek.log.files.open_file_bound import NO_DESCRIPTOR
@@ -85,7 +86,7 @@ class LogBase:
         """Where retention or DeleteRecords has moved the start. Records are deleted only below this offset, here and on
         followers. The recorded start is higher if it has passed files that no copy had. Lock-free: this is raised
         first, so who reads `recorded_start` first sees no gap that a deletion is about to close."""
-        self._stored_start, self._stored_front = log_start_offset, range(0)
+        self._stored_start, self._stored_front = log_start_offset, NO_FRONT
         self.missing = NOTHING_MISSING
         """Lock-free: replaced as a whole, under `files_lock`."""
         self.notes = LogNotes()
