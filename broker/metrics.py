@@ -33,25 +33,24 @@ class MetricName(NamedTuple):
 class Meter:
     """Counts events and keeps their one, five and fifteen minute rates per second (exponentially weighted)."""
 
-    __slots__ = ("_lock", "_rates", "_uncounted", "count")
+    __slots__ = ("_lock", "_rates", "_ticked", "count")
 
     _WEIGHTS = tuple(1 - math.exp(-(TICK_MS / 1000) / (60 * minutes)) for minutes in (1, 5, 15))
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._rates: list[float] | None = None
-        self._uncounted = 0
+        self._ticked = 0
         self.count = 0
 
     def mark(self, n: int = 1) -> None:
         with self._lock:
             self.count += n
-            self._uncounted += n
 
     def tick(self) -> None:
         with self._lock:
-            rate = self._uncounted / (TICK_MS / 1000)
-            self._uncounted = 0
+            rate = (self.count - self._ticked) / (TICK_MS / 1000)
+            self._ticked = self.count
             if self._rates is None:
                 self._rates = [rate] * 3
             else:

@@ -31,13 +31,9 @@ def pread_fully(fd: int, size: int, position: int) -> bytes:
 
 def pwrite_fully(fd: int, data: bytes | bytearray | memoryview, position: int) -> None:
     """Write all of `data` at `position`. Raises `OSError`; then any prefix of it may have been written."""
-    size = len(data)
     done = watched(os.pwrite, fd, data, position)
-    if done == size:
-        return
-    view = memoryview(data)
-    while done < size:
-        n = watched(os.pwrite, fd, view[done:], position + done)
+    while done < len(data):
+        n = watched(os.pwrite, fd, memoryview(data)[done:], position + done)
         if n == 0:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         done += n

@@ -198,16 +198,19 @@ class ResponseWriter:
     def _deliver(self, request: Request, kind: int, payload: Any, taken_ns: int) -> None:
         connection: ServerConnection = request.link
         try:
-            if kind in (RESUME, _STEP):  # also if the connection has closed, as a request in the handler pool continues
+            if kind == SEND and connection.request is request:
+                request.response_dequeued_ns = taken_ns
+                connection.request = None
+                self._send(connection, request, payload)
+            elif kind in (
+                RESUME,
+                _STEP,
+            ):  # also if the connection has closed, as a request in the handler pool continues
                 self.baton.run(call, payload)
             elif kind == _AGAIN:
                 self.dispatch(request)
             elif connection.request is not request:
                 self._drop(request, kind, payload)
-            elif kind == SEND:
-                request.response_dequeued_ns = taken_ns
-                connection.request = None
-                self._send(connection, request, payload)
             elif kind == NO_OP:
                 request.response_dequeued_ns = taken_ns
                 connection.request = None
