@@ -193,7 +193,7 @@ class BrokerServer:
         started.add("background scheduler", scheduler.shutdown)
 
         context.start_gate.close(scheduler)
-        watch_disks(context, scheduler, self.dispatcher, self.socket_server, self.health)
+        watch_disks(context, scheduler, self.socket_server, self.health)
         self.socket_server.start()
         started.add("membership", self._departure.start_timer)
         started.add("socket server", self.socket_server.shutdown)

@@ -23,8 +23,9 @@ _SCRATCH = memoryview(bytearray(256 << 10))
 
 T = TypeVar("T")
 
-CALLS: dict[object, tuple[object, Any, int]] = {}
-"""The function, file and thread of each watched call of this process. Lock-free: each is stored and deleted once."""
+CALLS: dict[object, tuple[object, Any, int, bool]] = {}
+"""The function, file and thread of each watched call of this process, and whether the call reads a file's content.
+Lock-free: each is stored and deleted once."""
 AWAITED: set[int] = set()
 """The threads whose calls a client or a follower waits for. Lock-free: each adds and discards itself."""
 
@@ -43,12 +44,22 @@ def awaited() -> Iterator[None]:
         AWAITED.discard(me)
 
 
-def watched(function: Callable[..., T], file: Any, *arguments: Any) -> T:
-    """Call `function` with a path or descriptor and the other arguments, as one of `CALLS`."""
+def watched(function: Callable[..., T], *arguments: Any) -> T:
+    """Call `function` as one of `CALLS` that is no read. The first argument is a path or a descriptor."""
     key = object()
-    CALLS[key] = function, file, threading.get_ident()
+    CALLS[key] = function, arguments[0], threading.get_ident(), False
     try:
-        return function(file, *arguments)
+        return function(*arguments)
+    finally:
+        del CALLS[key]
+
+
+def watched_read(function: Callable[..., T], *arguments: Any) -> T:
+    """As `watched`, for a call that reads or sends the content of a file. Followers avoid a disk on which one hangs."""
+    key = object()
+    CALLS[key] = function, arguments[0], threading.get_ident(), True
+    try:
+        return function(*arguments)
     finally:
         del CALLS[key]
 
@@ -65,7 +76,7 @@ def watched_close(fd: int) -> None:
 def read_through(fd: int, position: int, size: int) -> None:
     """Pull a range of a file into the page cache. Raises OSError."""
     end = position + size
-    while position < end and (count := watched(os.preadv, fd, [_SCRATCH[: end - position]], position)):
+    while position < end and (count := watched_read(os.preadv, fd, [_SCRATCH[: end - position]], position)):
         position += count
 
 

@@ -16,10 +16,11 @@ from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.task_metrics import TaskMetrics
-from odradek.broker.replication._availability import is_free
+from odradek.broker.replication._availability import admit, is_free
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.state import StoreWait, awaits_store
 from odradek.broker.replication.partition import Partition
+from odradek.log._directory.admission import REFUSE, Use
 from odradek.log._remote.intent import load_intent
 from odradek.log._remote.local_segments import roll_if_due
 from odradek.log._remote.manifest import Manifest
@@ -79,7 +80,7 @@ def _is_tiered(config: LogConfig) -> bool:
 
 def _hangs(log: PartitionLog) -> bool:
     """The jobs of such a directory would take all threads of a pool, one after another."""
-    return not log.env.disks[log.parent_dir].responds
+    return admit(Use.BACKGROUND, log) is REFUSE
 
 
 class PartitionJobs:

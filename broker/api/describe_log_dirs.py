@@ -18,8 +18,7 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.log._disk import watched
-from odradek.log._watch import DiskWatch
+from odradek.log._directory.log_dir import LogDir
 from odradek.log.management._set_aside import remove_set_aside, set_aside_sizes
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import damage_of
@@ -64,7 +63,7 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     results = []
     for directory in broker.config.log_dirs:
         path = os.path.abspath(directory)
-        result = _space(disks, path) if path in live else _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)
+        result = _space(disks[path]) if path in live else _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)
         if not result.error_code:
             result.topics = _topics(manager, by_directory.get(path, []), wanted, tiering)
         results.append(result)
@@ -121,15 +120,14 @@ def _add_damage(response: DescribeLogDirsResponse, logs: LogManager) -> None:
         ]
 
 
-def _space(disks: DiskWatch, path: str) -> DescribeLogDirsResult:
+def _space(directory: LogDir) -> DescribeLogDirsResult:
     """A directory that hangs has REQUEST_TIMED_OUT."""
-    found: list[os.statvfs_result] = []
+    path = directory.path
     try:
-        if disks[path].hangs or not disks[path].attempt(lambda: found.append(watched(os.statvfs, path))):
+        if (space := directory.space()) is None:
             return _failed(path, ErrorCode.REQUEST_TIMED_OUT)
     except OSError:
         return _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)
-    (space,) = found
     total, usable = space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize
     return DescribeLogDirsResult(log_dir=path, total_bytes=total, usable_bytes=usable)
 

@@ -26,6 +26,7 @@ from odradek.broker.requests._failures import fail_call
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.log._directory.log_dir import Lane
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
 from odradek.log.topic_partition import TopicPartition
@@ -106,7 +107,7 @@ def _search(
             tp, asked, answers, position = lookup = left[0]
             try:
                 if (directory := reader_for(call.broker.replica_manager.partitions.get_log(tp))) is not None:
-                    directory.read(partial(_search, call, response, left, remote))
+                    directory.submit(Lane.READ, partial(_search, call, response, left, remote))
                     return
                 answers[position] = _answer(call, tp, asked)
             except Busy:

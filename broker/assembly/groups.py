@@ -48,7 +48,7 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
             broker.clock,
             deletes_topics=broker.config.get_bool("delete.topic.enable"),
         ),
-        _is_blocked=partial(broker.replica_manager.partitions.availability.is_blocked, OFFSETS_TOPIC),
+        _is_blocked=partial(broker.replica_manager.partitions.availability.keeps_writes_away, OFFSETS_TOPIC),
         _is_free=broker.replica_manager.disks.is_free,
     )
     coordinator.startup()

@@ -103,7 +103,7 @@ def _for_served_versions(
 
     While a log directory is blocked, the dispatcher gets all but fetches, and knows which of them must wait.
     """
-    if broker.replica_manager.disks.is_blocking and key != ApiKey.FETCH:
+    if broker.stall_gate is not None and key != ApiKey.FETCH:
         return requests
     lowest, highest = broker.served_versions.get(key, (0, -1))
     for request in requests:

@@ -71,7 +71,7 @@ class ShareState:
             scheduler,
             broker.clock,
             broker.metrics,
-            partial(broker.replica_manager.partitions.availability.is_blocked, SHARE_TOPIC),
+            partial(broker.replica_manager.partitions.availability.keeps_writes_away, SHARE_TOPIC),
         )
         self.persister = RoutingPersister(
             local_broker_id(broker),

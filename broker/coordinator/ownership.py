@@ -14,10 +14,10 @@ thread that loads it. Which broker coordinates a group is said by the leader of 
 
 from __future__ import annotations
 
-import threading
 from typing import Generic, NamedTuple, TypeVar
 
 from odradek.network.protocol.errors import ErrorCode
+from odradek.timer._traced_lock import TracedLock
 
 T = TypeVar("T")
 S = TypeVar("S")
@@ -43,7 +43,7 @@ class Ownership(Generic[T]):
     """
 
     def __init__(self, *, reloads: bool) -> None:
-        self.lock = threading.RLock()
+        self.lock = TracedLock()
         self._reloads = reloads
         self._owned: dict[int, Owned[T]] = {}
         self._loading: dict[int, int] = {}

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from _thread import RLock
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from enum import Enum
-from threading import RLock as new_lock
 from typing import ClassVar, NamedTuple, Protocol, Self, TypeVar
 
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import GroupOffsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.clock import Clock
 
 
@@ -44,7 +43,7 @@ class Group(ABC):
     """The types that the group may change to while it is empty."""
 
     group_id: str
-    lock: RLock
+    lock: TracedLock
     is_replaced: bool
 
     def __init__(self, group_id: str, successor_of: Group | None = None) -> None:
@@ -53,7 +52,7 @@ class Group(ABC):
         self.is_unsettled = False
         """Whether the next coordinator may be without its last records: members hear of their partitions only when a
         later write is acknowledged, and with it those."""
-        self.lock = new_lock() if successor_of is None else successor_of.lock
+        self.lock = TracedLock() if successor_of is None else successor_of.lock
 
     @classmethod
     @abstractmethod

@@ -8,7 +8,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from threading import RLock
 from typing import Any, NamedTuple
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
@@ -55,6 +54,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import new_uuid, to_text
 from odradek.timer._pacing import paced
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.chance import Chance, random_uuid
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
@@ -97,7 +97,7 @@ class GroupCoordinator:
         share_services: ShareServices | None = None,
         topic_registry: TopicRegistry | None = None,
         _is_blocked: Callable[[int], bool] = lambda partition: False,
-        _is_free: Callable[[RLock], bool] = lambda lock: True,
+        _is_free: Callable[[TracedLock], bool] = lambda lock: True,
     ) -> None:
         """`new_id` makes the unique part of members' ids; a random uuid unless it is given. Without `share_services`
         there is no `share`, and share groups in the log are only listed. Loaded offsets are checked against

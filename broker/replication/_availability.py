@@ -1,4 +1,4 @@
-"""Whether the log directory of a replica lets it be used now, and what to do with work that must not wait for it."""
+"""Whether the log directories of a partition let it be used now, and what to do with work that must not wait."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ from collections.abc import Callable, Iterable
 
 from odradek.broker.replication._replica import events
 from odradek.broker.replication.partition import Partition
-from odradek.log._directory import HUNG_MS, Directory
-from odradek.log._watch import DiskWatch
+from odradek.log._directory.admission import GO, HUNG_MS, REFUSE, WAIT, Admission, Use
+from odradek.log._directory.log_dir import Lane, LogDir
+from odradek.log._directory.watch import DiskWatch
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -16,10 +18,7 @@ from odradek.timer.clock import SystemClock
 
 
 class Availability:
-    """Of all replicas of a broker. Thread-safe, and takes no lock of a partition, which a stuck call may have.
-
-    A hot path tests `disks.is_blocking` itself before it asks.
-    """
+    """Admits requests to the replicas. Thread-safe, and takes no partition's lock, which a stuck call may have."""
 
     def __init__(self, partition_of: Callable[[TopicPartition], Partition | None]) -> None:
         self.disks = DiskWatch(SystemClock())
@@ -29,8 +28,12 @@ class Availability:
         self._partition_of = partition_of
         self._lock = threading.Lock()
 
-    def obstacle(self, tp: TopicPartition) -> Directory | None:
-        """The directory that keeps requests from a partition: it is blocked, has failed, or owes a change of role."""
+    def admit(self, use: Use, tp: TopicPartition) -> Admission:
+        """Whether a request may append to the partition or read it now."""
+        return GO if (directory := self._obstacle(tp)) is None else directory.admit(use, tp)
+
+    def _obstacle(self, tp: TopicPartition) -> LogDir | None:
+        """The directory that keeps requests from a partition. It need not have the partition's log yet."""
         if not self.disks.is_blocking:
             return None
         if (late := self.disks.late_in(tp)) is not None:
@@ -38,24 +41,29 @@ class Availability:
         partition = self._partition_of(tp)
         # A move to another directory writes under the partition's lock.
         for log in () if partition is None else (partition.log, partition.future_log):
-            if log is not None and (directory := self.disks[log.parent_dir]).refuses(tp):
+            if log is not None and (directory := self.disks[log.parent_dir]).admit(Use.READ, tp) is not GO:
                 return directory
         return None
 
-    def is_blocked(self, topic: str, number: int) -> bool:
-        return self.obstacle(TopicPartition(topic, number)) is not None
+    def admits_changes(self, changed: Iterable[TopicPartition]) -> bool:
+        """False if a change of these partitions would have to join a queue that is full."""
+        return all(each.admit(Use.CHANGE) is not REFUSE for each in set(map(self.disks.late_in, changed)) if each)
 
-    def admit(self, tp: TopicPartition, origin: AppendOrigin | None = None) -> None:
-        """Before a request takes the partition's lock; with `origin`, for an append. Raises a retriable `ApiError`.
+    def keeps_writes_away(self, topic: str, number: int) -> bool:
+        """`admit` for a coordinator, which knows only the number of its partition."""
+        return self.admit(Use.APPEND, TopicPartition(topic, number)) is not GO
+
+    def require(self, tp: TopicPartition, origin: AppendOrigin | None = None) -> None:
+        """Raise a retriable `ApiError` unless a request may take the partition's lock. An append names its `origin`.
 
         A producer's request that got this far just before its directory was blocked may wait.
         """
-        if (directory := self.obstacle(tp)) is None:
+        if (directory := self._obstacle(tp)) is None:
             return
         partition, message = self._partition_of(tp), f"log directory {directory.path} does not respond"
         if origin is None or tp in directory.late_keys or not (partition and partition.is_leader):
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, message)
-        if origin is not AppendOrigin.CLIENT or not is_worth_waiting_for(directory):
+        if origin is not AppendOrigin.CLIENT or directory.admit(Use.APPEND, tp) is REFUSE:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, message)
 
     def fence_appends(self, leaving: Iterable[TopicPartition]) -> None:
@@ -73,8 +81,21 @@ class Availability:
         return current.replica.state.fence > since
 
 
-def is_worth_waiting_for(directory: Directory) -> bool:
-    return not (directory.state.is_stalled or directory.state.has_failed)
+def admit(use: Use, log: PartitionLog) -> Admission:
+    """Ask the directory of a log."""
+    return log.env.disks[log.parent_dir].admit(use, log.topic_partition)
+
+
+def allowed_lag_ms(log: PartitionLog, lag_ms: int) -> int | None:
+    """Time in which a leader's disk has kept its followers waiting does not count against them. None means no limit."""
+    directory = log.env.disks[log.parent_dir]
+    return None if directory.admit(Use.BACKGROUND) is REFUSE else lag_ms + directory.lost_ms(lag_ms)
+
+
+def may_fetch(partition: Partition, log: PartitionLog) -> bool:
+    """A stalled replica that has left the ISR must not join it again. One that the controller has kept goes on."""
+    admission = admit(Use.FOLLOW, log)
+    return admission is GO or (admission is WAIT and partition.replica.state.is_in_isr)
 
 
 class Busy(Exception):
@@ -83,13 +104,13 @@ class Busy(Exception):
 
 def lock_for_read(partition: Partition, *, is_follower: bool) -> None:
     """Take the partition's lock. Raises `Busy` for a follower, whose fetch serves other log directories too."""
-    while not partition.lock.acquire(timeout=HUNG_MS / 1000):
+    while not partition.lock.take(HUNG_MS / 1000):
         if is_follower and (log := partition.log) is not None and log.env.disks.has_several and log.env.disks.is_slow:
             raise Busy
 
 
 def is_free(partition: Partition) -> bool:
-    """Wait for its locks; False if a call that a disk does not answer keeps one."""
+    """Wait for the partition's locks. Returns False if a call that a disk does not answer keeps one."""
     log = partition.log
     return log is None or log.env.disks.is_free(partition.lock, log.lock)
 
@@ -98,11 +119,14 @@ def can_follow(partition: Partition, *, has_records: bool) -> bool:
     """Whether a fetcher, which serves other partitions too, can apply a response without waiting for a slow call."""
     log = partition.log
     if log is not None and has_records and log.metadata_dirty:  # the first append waits for the sync of the topic id
-        disks = log.env.disks
-        if disks[log.parent_dir].state.slow_ms or not disks.is_free(log.files_lock):
-            disks[log.parent_dir].hurry(log.maybe_flush_metadata_file)
-            return False
+        return admit(Use.BACKGROUND, log) is GO and log.env.disks.is_free(log.files_lock) and is_free(partition)
     return is_free(partition)
+
+
+def hurry_topic_id(partition: Partition) -> None:
+    """Have a topic id that a follower waits for synced apart from the directory's background work."""
+    if (log := partition.log) is not None and log.metadata_dirty:
+        log.env.disks[log.parent_dir].submit(Lane.URGENT, log.maybe_flush_metadata_file, [log])
 
 
 def when_free(partition: Partition, work: Callable[[], None]) -> None:
@@ -111,4 +135,4 @@ def when_free(partition: Partition, work: Callable[[], None]) -> None:
     if log is None:
         work()
     else:
-        log.env.disks[log.parent_dir].when_free(work, partition.lock, log.lock)
+        log.env.disks.when_free(log.parent_dir, work, partition.lock, log.lock)

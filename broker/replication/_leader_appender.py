@@ -141,7 +141,7 @@ class LeaderAppender:
         try:
             partition = partition or self._partitions.get_or_raise(tp)
             if self.availability.disks.is_blocking:
-                self.availability.admit(tp, run.origin)
+                self.availability.require(tp, run.origin)
             moved = partition._append_run(run)
             is_replicated = moved and partition.has_enough_replicas(run.end_offset) == _REPLICATED
         except Exception as error:

@@ -27,6 +27,7 @@ from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
 from odradek.broker.replication.replica_manager import ReplicaManager
+from odradek.log._directory.log_dir import Lane
 from odradek.log.errors import StorageError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -130,7 +131,7 @@ class RoleChanges:
             for directory, states in self._by_directory(told).items():
                 part = _Part(states, takes_reports, Reports(broker_epoch=request.broker_epoch))
                 work, keys = partial(self._apply, part, on_leadership_change), [tp for _, tp, _ in states]
-                if manager.disks[directory].attempt(work, keys, partial(self._finish_late, part)):
+                if manager.disks[directory].submit(Lane.CHANGE, work, keys, partial(self._finish_late, part)):
                     applied.append(part)
                 else:
                     errors.update(dict.fromkeys((each[:2] for each in states), self._late_result(directory)))
@@ -358,7 +359,7 @@ class RoleChanges:
                 found: dict[TopicPartition, ErrorCode] = {}
                 keys = [tp for tp, _, _ in states]
                 work = partial(self._stop_all, states, found, on_stopped)
-                if manager.disks[directory].attempt(work, keys, is_awaited=False):
+                if manager.disks[directory].submit(Lane.DELETE, work, keys):
                     errors.update(found)
                 else:
                     errors.update(dict.fromkeys(keys, self._late_result(directory)))

@@ -7,7 +7,6 @@ changes are submitted, only after the lock is released.
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -17,7 +16,7 @@ from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.history import history_at_adoption, store_history
 from odradek.broker.replication._replica.machine import Replica
 from odradek.broker.replication._replica.start import take_over_start
-from odradek.broker.replication._replica.state import Disk, StoreWait
+from odradek.broker.replication._replica.state import StoreWait
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
@@ -37,6 +36,7 @@ from odradek.network.protocol._replica_tags import History
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("broker.replication.partition")
@@ -55,9 +55,7 @@ class Partition:
         "environment",
         "future_log",
         "isr_state",
-        "leader_epoch",
         "leader_epoch_start_offset",
-        "leader_id",
         "lock",
         "log",
         "partition_epoch",
@@ -72,13 +70,11 @@ class Partition:
     def __init__(self, topic_partition: TopicPartition, environment: PartitionEnvironment) -> None:
         self.topic_partition = topic_partition
         self.environment = environment
-        self.lock = threading.RLock()
+        self.lock = TracedLock()
         self.log: PartitionLog | None = None
         self.future_log: PartitionLog | None = None
         self.truncations = 0  # how often either log was cut; tells a mover that what it has read is void
         self.topic_id = ZERO_UUID
-        self.leader_id: int | None = None
-        self.leader_epoch = -1
         self.partition_epoch = 0
         self.controller_epoch = 0
         self.leader_epoch_start_offset: int | None = None
@@ -87,13 +83,22 @@ class Partition:
         self.removing_replicas: tuple[int, ...] = ()
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
-        self.replica = Replica()
+        self.replica = Replica(topic_partition)
 
     # ------------------------------------------------------------------ facts about it
 
     @property
     def is_leader(self) -> bool:
-        return self.leader_id == self.environment.broker_id
+        return self.replica.is_leader
+
+    @property
+    def leader_id(self) -> int | None:
+        return self.replica.state.leader_id
+
+    @property
+    def leader_epoch(self) -> int:
+        """The epoch of the role that this replica has taken."""
+        return self.replica.leader_epoch
 
     @property
     def is_reassigning(self) -> bool:
@@ -125,14 +130,14 @@ class Partition:
 
     def leader_log(self) -> PartitionLog | None:
         """The log if this broker leads the partition."""
-        return self.log if self.leader_id == self.environment.broker_id else None
+        return self.log if self.replica.is_leader else None
 
     def local_log(self, current_leader_epoch: int, *, require_leader: bool) -> PartitionLog:
         """The log, after the checks every read makes: leader epoch first, then leadership.
 
         Raises FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH or NOT_LEADER_OR_FOLLOWER.
         """
-        if current_leader_epoch != NO_EPOCH and current_leader_epoch != self.leader_epoch:
+        if current_leader_epoch != NO_EPOCH and current_leader_epoch != self.replica.leader_epoch:
             if current_leader_epoch < self.leader_epoch:
                 raise ApiError(ErrorCode.FENCED_LEADER_EPOCH)
             raise ApiError(ErrorCode.UNKNOWN_LEADER_EPOCH)
@@ -158,10 +163,9 @@ class Partition:
                 if broker_id != local and broker_id not in self.remote_replicas:
                     self.remote_replicas[broker_id] = RemoteReplica(broker_id)
             log = self._ensure_log(topic_id, is_new=state.is_new)
-            keep_gap(log)  # what a leader does not have, nobody is to have
+            keep_gap(log)  # a leader cannot fetch the missing offsets, so they stay missing on all replicas
             if not was_leader:
                 take_over_start(log, self.replica.state.guidance)
-            store_history(log, self.replica.take(self._leads(state, log)).history)
             if is_new_epoch:
                 epoch_start = log.log_end_offset
                 self.leader_epoch_start_offset = epoch_start
@@ -171,14 +175,13 @@ class Partition:
                     replica.reset(
                         now, epoch_start, is_new_leader=not was_leader, in_isr=replica.broker_id in self.isr_state.isr
                     )
-                self.leader_epoch = state.leader_epoch
                 logger.info(
                     "%s: leader in epoch %d from offset %d, high watermark %d, ISR %s, partition epoch %d",
                     self.topic_partition, state.leader_epoch, epoch_start, log.high_watermark, list(state.isr),
                     state.partition_epoch,
                 )  # fmt: skip
             self.partition_epoch = state.partition_epoch
-            self.leader_id = local
+            store_history(log, self.replica.take(self._leads(state, log)).history)
             advanced = self.maybe_advance_high_watermark()
         if advanced:
             self.environment.delayed.check_all(self.topic_partition)
@@ -189,6 +192,7 @@ class Partition:
     def _leads(self, state: LeaderAndIsrPartitionState, log: PartitionLog) -> events.Leads:
         has_store = log.topic_id is not None and self.environment.compare_with_store is not None
         return events.Leads(
+            self.environment.broker_id,
             state.leader_epoch,
             log.log_end_offset,
             is_recovering=state.leader_recovery_state == LeaderRecoveryState.RECOVERING,
@@ -211,15 +215,15 @@ class Partition:
             log = self._ensure_log(topic_id, is_new=state.is_new)
             if state.leader >= 0:
                 self._cut_at_gap(log, in_isr=self.environment.broker_id in state.isr)
-            self.replica.take(events.Follows() if state.leader >= 0 else events.LeaderGone(log.high_watermark))
+                self.replica.take(events.Follows(state.leader, state.leader_epoch))
+            else:
+                self.replica.take(events.LeaderGone(state.leader_epoch, log.high_watermark))
             if is_new_epoch:
                 logger.info(
                     "%s: follower of %d in epoch %d, log end %d, high watermark %d, partition epoch %d",
                     self.topic_partition, state.leader, state.leader_epoch, log.log_end_offset, log.high_watermark,
                     state.partition_epoch,
                 )  # fmt: skip
-            self.leader_id = state.leader
-            self.leader_epoch = state.leader_epoch
             self.leader_epoch_start_offset = None
             self.partition_epoch = state.partition_epoch
             return is_new_epoch
@@ -259,9 +263,8 @@ class Partition:
         if self.log is None:
             self.log = self.environment.create_log(self.topic_partition, topic_id, is_new=is_new, is_future=False)
             self.replica.acknowledged.load(self.log)
-            self.note_disk()
             if topic_id != ZERO_UUID and self.log.topic_id is None and self.log.latest_epoch is not None:
-                found = history_at_adoption(self.log, self.replica.state.leader_epoch)
+                found = history_at_adoption(self.log, self.replica.state.told_epoch)
                 self.replica.take(events.HistoryFound(found))
             elif self.replica.state.history is History.MISMATCHED:  # a controller has since told the log's own id
                 self.replica.take(events.HistoryFound(History.OWN))
@@ -288,7 +291,6 @@ class Partition:
         with self.lock:
             self.log = None
             self.future_log = None
-            self.leader_id = None
             self.leader_epoch_start_offset = None
             self.take(IsrEvent.CLEARED)
             self.replica.take(events.Cleared())
@@ -328,7 +330,7 @@ class Partition:
         if (log := self._led_log()).metadata_dirty:
             log.maybe_flush_metadata_file()
         with self.lock:
-            log, epoch, in_sync = self._led_log(), self.leader_epoch, len(self.isr_state.isr)
+            log, epoch, in_sync = self._led_log(), self.replica.leader_epoch, len(self.isr_state.isr)
             has_enough = in_sync >= log.local.config.min_insync_replicas or in_sync >= self.effective_min_isr
             write_run(log, run, run.batches if has_enough else self._below_min_isr(run, log), epoch)
             if run.aside and all(map(run.has_failed, run.batches)):
@@ -464,7 +466,7 @@ class Partition:
     def has_enough_replicas(self, required_offset: int) -> tuple[bool, ErrorCode]:
         """Whether an acks=all append up to `required_offset` may be answered, and with what."""
         log = self.log
-        if log is None or self.leader_id != self.environment.broker_id:
+        if log is None or not self.replica.is_leader:
             return True, ErrorCode.NOT_LEADER_OR_FOLLOWER
         if log.high_watermark < required_offset:
             return _NOT_YET
@@ -487,7 +489,7 @@ class Partition:
         reassignment ends by changing the replicas first and the ISR second, and until then that member can be elected.
         """
         log = self.log
-        if log is None or self.leader_id != self.environment.broker_id:
+        if log is None or not self.replica.is_leader:
             return False
         if not self.remote_replicas:
             return self._advance_alone(log, log.local.end)
@@ -566,16 +568,10 @@ class Partition:
         self.end_rests()
         for replica in self.remote_replicas.values():
             replica.log_end_offset_metadata = LogOffsetMetadata(replica.log_end_offset)
-        self.note_disk()
         self.tidy_marker()
 
     def note_disk(self) -> None:
-        """Tell the replica the state of its log directory. Takes no lock of the partition or the log."""
-        if (log := self.log) is not None:
-            found = log.env.disks[log.parent_dir].state
-            disk = Disk.FAILED if found.has_failed else Disk.STALLED if found.is_stalled else Disk.RESPONDS
-            if disk is not self.replica.state.disk:
-                self.replica.take(events.DiskChanged(disk))
+        """A released name that does nothing: a replica keeps no copy of its log directory's state."""
 
     def tidy_marker(self) -> None:
         """See `Acknowledged.tidy` and `store_history`. A failure is reported for the log directory."""

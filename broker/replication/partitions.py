@@ -2,7 +2,7 @@
 
 A slot is missing, online (a `Partition`) or offline (its log directory has failed). `state_change_lock` serialises
 everything that changes slots: LeaderAndIsr, StopReplica, UpdateMetadata, directory failures. Reading needs no lock.
-Its holder has each log directory's thread make the changes there (`Directory.attempt`). Those of a directory that does
+Its holder has each log directory's thread make the changes there (`Lane.CHANGE`). Those of a directory that does
 not respond are made later, in order, without the lock.
 """
 
@@ -17,6 +17,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._traced_lock import TracedLock
 
 
 class OfflineSlot:
@@ -32,7 +33,7 @@ class Partitions:
     """The slots. `is_known(topic, partition)` says whether the metadata has a partition, here or elsewhere."""
 
     def __init__(self, is_known: Callable[[str, int], bool]) -> None:
-        self.state_change_lock = threading.RLock()
+        self.state_change_lock = TracedLock()
         self.slots: dict[TopicPartition, Partition | OfflineSlot] = {}
         self._is_known = is_known
         self._of_topic: dict[str, int] = {}
@@ -64,7 +65,7 @@ class Partitions:
 
     def admitted(self, tp: TopicPartition) -> Partition:
         """`get_or_raise` for a request that will take the partition's lock, and is better repeated than kept."""
-        self.availability.admit(tp)
+        self.availability.require(tp)
         return self.get_or_raise(tp)
 
     def online(self) -> list[Partition]:
@@ -72,7 +73,7 @@ class Partitions:
 
     def leaders(self) -> list[Partition]:
         """The online partitions that this broker leads."""
-        return [each for each in self.online() if each.leader_id == each.environment.broker_id]
+        return [each for each in self.online() if each.replica.is_leader]
 
     def has_topic(self, topic: str) -> bool:
         """Whether there is a slot of any of its partitions. Asked for each request of a topic that is not here."""

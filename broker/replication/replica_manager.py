@@ -47,6 +47,7 @@ from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
 from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Standby
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
+from odradek.log._directory.log_dir import Lane
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
@@ -276,12 +277,11 @@ class ReplicaManager:
                 self.delayed.check_produce_and_fetch(tp)
 
         with self.partitions.state_change_lock:
-            is_done = self.disks[directory].attempt(partial(self._take_offline, directory, failed), (), wake_waiting)
+            work = partial(self._take_offline, directory, failed)
+            is_done = self.disks[directory].submit(Lane.CHANGE, work, then=wake_waiting)
         if is_done:
             wake_waiting()
         else:
-            for partition in self.partitions.online():
-                partition.note_disk()
             self.partitions.availability.fence_appends(hosted_in(self.partitions, self.disks[directory]))
 
     def _take_offline(self, directory: str, failed: list[TopicPartition]) -> None:

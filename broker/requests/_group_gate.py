@@ -72,8 +72,8 @@ class GroupGate:
                 line.invited.discard(call.raw)
                 self._invite(group, line, _INVITED)
             return False
-        if call.header.api_key == ApiKey.HEARTBEAT and call.broker.replica_manager.disks.is_slow:
-            return False  # a write may hang with the lock, and the handler can do without that
+        if call.header.api_key == ApiKey.HEARTBEAT and call.broker.replica_manager.disks.holds_up(group.lock):
+            return False  # a write hangs with the lock, and the handler can do without that
         with self._lock:
             is_first = group not in self._lines
             line = self._lines.setdefault(group, _Line(partial(coordinator.owned.served, partition, group_id)))

@@ -17,12 +17,12 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
-from odradek.broker.replication._availability import is_worth_waiting_for
 from odradek.broker.replication.become_leader_or_follower import leader_and_isr_states, stop_replica_states
 from odradek.broker.requests._failures import fail_call
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_group_busy
 from odradek.broker.requests.registry import Call
+from odradek.log._directory.admission import GO, WAIT, Use
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -106,12 +106,11 @@ class _Waiting(NamedTuple):
 
 
 class StallGate:
-    """`on_check` listens to the `DiskWatch`. Thread-safe."""
+    """`on_blocking` and `on_check` listen to the `DiskWatch`. Thread-safe."""
 
     def __init__(self, broker: BrokerContext) -> None:
         self._broker = broker
         self._availability = broker.replica_manager.partitions.availability
-        self.disks = self._availability.disks
         self._lock = threading.Lock()
         self._waiting: list[_Waiting] = []
         self._bytes = 0
@@ -119,18 +118,23 @@ class StallGate:
     def __len__(self) -> int:
         return len(self._waiting)
 
+    def on_blocking(self, is_blocking: bool) -> None:
+        """Requests pass the gate only while a directory keeps some away."""
+        self._broker.stall_gate = self.takes if is_blocking else None
+
     def takes(self, call: Call[Any]) -> bool:
         """Whether the call has been refused, or waits and will be dispatched again."""
         if (changed := _CHANGED.get(call.header.api_key)) is not None:
             return self._refuses_change(call, changed(call))
         request, named = call.raw, _NAMED.get(call.header.api_key)
-        blocked = [] if named is None else [tp for tp in named(call) if self._availability.obstacle(tp) is not None]
+        used = () if named is None else named(call)
+        blocked = [tp for tp in used if self._availability.admit(Use.APPEND, tp) is not GO]
         if not blocked:
             return False
         waiting = _Waiting(request, blocked)
         must_wait = self._must_wait(waiting)
         if must_wait and self._add(waiting):
-            if not self.disks.is_blocking:  # the last check may be over
+            if self._broker.stall_gate is None:  # the last check may be over
                 self.on_check()
             return True
         has_moved = all(_has_moved(self._broker, tp) for tp in blocked)
@@ -145,7 +149,7 @@ class StallGate:
 
     def _refuses_change(self, call: Call[Any], changed: Iterable[TopicPartition]) -> bool:
         """An error would not do: the controller repeats only a request that has no response."""
-        if all(directory.has_room for directory in set(map(self.disks.late_in, changed)) if directory):
+        if self._availability.admits_changes(changed):
             return False
         call.close_connection()
         return True
@@ -165,9 +169,7 @@ class StallGate:
         ):
             return False
         return any(
-            (directory := self._availability.obstacle(tp)) is not None
-            and is_worth_waiting_for(directory)
-            and not _has_moved(self._broker, tp)
+            self._availability.admit(Use.APPEND, tp) is WAIT and not _has_moved(self._broker, tp)
             for tp in waiting.partitions
         )
 

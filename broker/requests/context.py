@@ -7,7 +7,7 @@ request processing is enabled, when every field is set.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.cluster.features import Features
 from odradek.broker.fetching.conversion_queue import ConversionQueue, RunConversion, run_at_once
@@ -76,6 +76,8 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         """By API key: the lowest and the highest version that this broker serves."""
         self.action_queue = ActionQueue()
         self.start_gate = StartGate()
+        self.stall_gate: Callable[[Any], bool] | None = None
+        """Set only while a log directory keeps requests away. It gets each call, and says whether it has taken it."""
         self.workers = Workers(after_step=self.action_queue.run)
         """Every thread of this broker that serves no connection; `BrokerServer` makes them visible in its metrics."""
         self.broker_epoch = -1

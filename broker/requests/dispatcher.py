@@ -16,7 +16,6 @@ from typing import Any
 from odradek.broker.cluster.features import NEEDS_KAFKA4
 from odradek.broker.requests._failures import fail_call, refuse_malformed
 from odradek.broker.requests._group_gate import GATED, GroupGate
-from odradek.broker.requests._stall_gate import StallGate
 from odradek.broker.requests.broker_requests import is_from_broker
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call
@@ -42,7 +41,10 @@ class Dispatcher:
         self._run_actions = broker.action_queue.run
         self._actions = broker.action_queue.actions
         self._group_gate = GroupGate()
-        self.stall_gate: StallGate | None = None
+
+    @property
+    def stall_gate(self) -> Callable[[Call[Any]], bool] | None:
+        return self._broker.stall_gate
 
     def serve(self, handlers: Mapping[int, ApiHandler]) -> None:
         """Serve and advertise this table from now on."""
@@ -71,7 +73,7 @@ class Dispatcher:
                 request.close_connection()
                 return
             request.connection.provisional = None
-        if (gate := self.stall_gate) is not None and gate.disks.is_blocking and gate.takes(call):
+        if (is_taken := self._broker.stall_gate) is not None and is_taken(call):
             return
         if header.api_key in GATED and self._group_gate.takes(call):
             return

@@ -9,12 +9,14 @@ from typing import NamedTuple, Protocol
 from weakref import ref
 
 from odradek.broker.config.share_group_keys import OffsetReset
-from odradek.broker.replication._availability import Busy
+from odradek.broker.replication._availability import Busy, admit
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication._leader.cold_reads import ColdRead, reader_for
 from odradek.broker.replication._replica.remote_tier import AwaitedRead, StoreNeededError, remote_tier_of
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData, LogReadResult
+from odradek.log._directory.admission import GO, Use
+from odradek.log._directory.log_dir import Lane
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, MemoryRange, OpenFile
 from odradek.log.files.handles import pread_fully
@@ -142,7 +144,7 @@ class LogSource:
     def bounds(self, committed: bool) -> Bounds:
         partition = self._partition
         log = partition.log
-        if log is not None and log.env.disks.is_blocking and log.env.disks[log.parent_dir].refuses(log.topic_partition):
+        if log is not None and admit(Use.READ, log) is not GO:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "the log directory does not respond")
         with partition.lock:
             log = partition.local_log(NO_EPOCH, require_leader=True)
@@ -170,7 +172,7 @@ class LogSource:
             if isinstance(found, ColdRead):
                 if not self._has_reader:
                     self._has_reader = True
-                    found.directory.read(partial(self._read_cold, wanted, enough))
+                    found.directory.submit(Lane.READ, partial(self._read_cold, wanted, enough))
                 return None
             span, kept = found
         self._handovers = []
@@ -251,7 +253,7 @@ class LogSource:
     def _begin_search(self, reset: OffsetReset, found: list[int | Exception]) -> None:
         try:
             if reset.strategy == "by_duration" and (directory := reader_for(self._partition.log)) is not None:
-                directory.read(partial(self._begin_search, reset, found))
+                directory.submit(Lane.READ, partial(self._begin_search, reset, found))
             else:
                 found.append(self._find_start(reset, may_block=False))
         except StoreNeededError:

@@ -12,7 +12,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 from functools import partial
-from threading import RLock
 from typing import NamedTuple
 
 from odradek.broker.config.share_settings import ShareSettings
@@ -34,11 +33,12 @@ from odradek.broker.share.selection import Selection, acquirable, select
 from odradek.broker.share.sessions import ShareSession
 from odradek.broker.share.state_sync import RETRY_MS, SharedWrites, StateSync
 from odradek.broker.share.window import AcquisitionLock, Run, Window
-from odradek.log._watch import DiskWatch
+from odradek.log._directory.watch import DiskWatch
 from odradek.log.errors import OffsetOutOfRangeError
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import ScheduledTask, Scheduler
 
@@ -122,7 +122,7 @@ class SharePartition:
         self.topic_partition = topic_partition
         self._source = source
         self._services = services
-        self._lock = RLock()
+        self._lock = TracedLock()
         self._window = Window(UNINITIALIZED)
         self._sync = StateSync(key, self, self._lock, services.persister, services.scheduler)
         self._expiry = _ExpiryTimer(services.scheduler, self._expire)

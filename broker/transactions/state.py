@@ -11,13 +11,13 @@ producer id, which takes over with epoch 0 when the markers are written.
 
 from __future__ import annotations
 
-import threading
 from dataclasses import dataclass, field
 from enum import IntEnum
 
 from odradek.log.producers.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._traced_lock import TracedLock
 
 NO_PRODUCER_ID = -1
 NO_PRODUCER_EPOCH = -1
@@ -123,7 +123,7 @@ class TransactionMetadata:
     last_update_timestamp: int = NO_TIMESTAMP
     pending_state: TransactionState | None = None
     failed_epoch_fence: bool = False
-    lock: threading.RLock = field(default_factory=threading.RLock, repr=False, compare=False)
+    lock: TracedLock = field(default_factory=TracedLock, repr=False, compare=False)
     next_producer_id: int = NO_PRODUCER_ID
     transaction_version: int = 0
     """Of the last request that added partitions or decided: 2, or 0 for the earlier protocol."""

@@ -68,7 +68,7 @@ def _by_directory(
 
 
 def _step(broker: BrokerContext, requests: list[Request], serve: Callable[[], None]) -> None:
-    if broker.replica_manager.disks.is_blocking:
+    if broker.stall_gate is not None:
         for request in requests:
             request.dispatch_again()
         return

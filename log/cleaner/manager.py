@@ -10,12 +10,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import islice
 
+from odradek.log._directory.admission import GO, REFUSE, Use
 from odradek.log.cleaner.cleanable import LogToClean, cleanable_offsets, is_candidate, log_to_clean
 from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.clock import Clock
 from odradek.timer.news import News, of_error
 
@@ -57,7 +59,7 @@ class CleanerManager:
         self._states: dict[TopicPartition, State] = {}
         self._uncleanable: dict[str, set[TopicPartition]] = {}
         self._checkpoints: dict[str, OffsetCheckpoint] = {}
-        self._position_locks: dict[str, threading.RLock] = {}
+        self._position_locks: dict[str, TracedLock] = {}
         self.facts = SelectionFacts(last_run_ms=clock.wall_ms())
         self.requested: set[TopicPartition] = set()
         """Due whatever their dirty ratio, until they have been cleaned. Lock-free: single changes."""
@@ -74,9 +76,9 @@ class CleanerManager:
                 self._checkpoints[log_dir] = found
             return found
 
-    def _positions_of(self, log_dir: str) -> threading.RLock:
+    def _positions_of(self, log_dir: str) -> TracedLock:
         with self._changed:
-            return self._position_locks.setdefault(log_dir, threading.RLock())
+            return self._position_locks.setdefault(log_dir, TracedLock())
 
     def positions(self, log_dir: str) -> dict[TopicPartition, int]:
         """Up to where the logs of a directory are clean; none if it fails, which is reported.
@@ -219,7 +221,7 @@ class CleanerManager:
     def uncleanable_bytes(self, log_dir: str) -> int:
         """The bytes of their dirty parts."""
         tps = self._uncleanable.get(log_dir)
-        if not tps or any(log.env.disks[log_dir].state.slow_ms for log in islice(self._logs(), 1)):
+        if not tps or any(log.env.disks[log_dir].admit(Use.BACKGROUND) is not GO for log in islice(self._logs(), 1)):
             return 0
         now, positions = self._clock.wall_ms(), self.positions(log_dir)
         total = 0
@@ -318,4 +320,4 @@ class CleanerManager:
 
 def _is_compacted(log: PartitionLog) -> bool:
     """And in a directory that responds."""
-    return log.config.compact and not log.offline and log.env.disks[log.parent_dir].responds
+    return log.config.compact and not log.offline and log.env.disks[log.parent_dir].admit(Use.BACKGROUND) is not REFUSE

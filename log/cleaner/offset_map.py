@@ -14,7 +14,7 @@ from functools import partial
 from operator import ge
 from typing import IO
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched, watched_read
 from odradek.log.config import MAX_INT64
 from odradek.log.files.handles import pwrite_fully
 from odradek.log.files.names import DELETED_SUFFIX
@@ -101,7 +101,7 @@ class OffsetMap:
         return memoryview(native.find_keys(*self._parts(), keys)).cast("q")
 
     def _parts(self) -> tuple[object, ...]:
-        read = None if self._file is None else partial(watched, os.pread, self._file.fileno())
+        read = None if self._file is None else partial(watched_read, os.pread, self._file.fileno())
         return self._table, self._recent, self._file_bytes, read
 
     def _write_recent(self) -> bool:

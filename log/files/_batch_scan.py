@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched_read
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, LogError
 from odradek.log.files._read_errors import PAGE_BYTES, Read, read_around
@@ -204,7 +204,9 @@ class BatchScan:
 def intact_in(records: FileRecords, base_offset: int) -> Iterator[Intact]:
     """The intact batches of a segment's file. Raises `OSError`."""
     file = records.open()
-    scan = BatchScan(lambda size, at: watched(os.pread, file.fd, size, at), records.size, range(base_offset, MAX_INT64))
+    scan = BatchScan(
+        lambda size, at: watched_read(os.pread, file.fd, size, at), records.size, range(base_offset, MAX_INT64)
+    )
     return (found for found in scan if isinstance(found, Intact))
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched_read
 from odradek.log.config import MAX_INT64
 
 VALID_NS: Final = 20_000_000_000
@@ -81,10 +81,10 @@ class CheckedRanges:
         """Whether another thread was checking this position of the file."""
         for positions, done in self._running:
             if position in positions and not done.is_set():
-                return watched(_wait_for_read, path, done)
+                return watched_read(_wait_for_read, path, done)
         return False
 
 
 def _wait_for_read(_: str, done: threading.Event) -> bool:
-    """The watch must count this call as a read: if a check-ahead hangs, it is the only call that a client waits for."""
+    """If a check-ahead hangs, this is the only call that a client waits for."""
     return done.wait()

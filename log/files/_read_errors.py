@@ -12,7 +12,7 @@ from collections.abc import Callable, Hashable, Iterable
 from pathlib import Path
 from typing import TypeVar
 
-from odradek.log._disk import path_of, watched
+from odradek.log._disk import path_of, watched_read
 from odradek.log.errors import CorruptIndexError, CorruptRecordError
 from odradek.log.files.spare_descriptors import with_spare
 
@@ -37,9 +37,9 @@ def read_at(fd: int, size: int, position: int, needed: int | None = None) -> byt
     Raises `UnreadableError` if those cannot be read, and `OSError`. What is read ahead of them causes no error.
     """
     needed = size if needed is None else min(needed, size)
-    data = _unless_unreadable(watched, os.pread, fd, size, position) or b""
+    data = _unless_unreadable(watched_read, os.pread, fd, size, position) or b""
     while len(data) < needed:  # Linux returns what lies before an unreadable page, and fails the next read
-        more = _unless_unreadable(watched, os.pread, fd, needed - len(data), position + len(data))
+        more = _unless_unreadable(watched_read, os.pread, fd, needed - len(data), position + len(data))
         if more is None:
             raise UnreadableError(f"the disk cannot read {path_of(fd)} after position {position + len(data)}")
         if not more:
@@ -72,7 +72,7 @@ def read_around(read: Read, size: int, position: int, *, tries_all: bool = False
 
 def read_file(path: str | os.PathLike[str], read: Callable[[Path], bytes] = Path.read_bytes) -> bytes | None:
     """A whole file; None if the disk cannot read it. Raises `OSError`."""
-    return _unless_unreadable(with_spare, lambda: watched(read, Path(path)))
+    return _unless_unreadable(with_spare, lambda: watched_read(read, Path(path)))
 
 
 def _unless_unreadable(read: Callable[..., T], *arguments: object) -> T | None:

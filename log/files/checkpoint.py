@@ -6,18 +6,18 @@ import contextlib
 import logging
 import os
 import re
-import threading
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Generic, TypeVar
 
-from odradek.log._disk import full_sync, watched, watched_close
+from odradek.log._disk import full_sync, watched, watched_close, watched_read
 from odradek.log.errors import CorruptCheckpointError, StorageError
 from odradek.log.files._read_errors import read_file
 from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
 from odradek.log.files.spare_descriptors import _opened, open_with_spare, with_spare
 from odradek.log.records.checksum import crc32c
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.management.loader")
@@ -99,7 +99,7 @@ class CheckpointFile(NamedFile, Generic[T]):
         self._format = format_entry
         self._parse = parse_entry
         self._log_directory = shared(log_directory or os.path.dirname(self.path))
-        self._lock: threading.Lock | threading.RLock = threading.Lock()
+        self._lock = TracedLock()
 
     def create_if_absent(self) -> None:
         """Makes an empty file, as Kafka does when it opens a checkpoint for the first time."""
@@ -125,7 +125,7 @@ class CheckpointFile(NamedFile, Generic[T]):
         """
         with self._lock:
             try:
-                data = with_spare(lambda: watched(Path.read_bytes, Path(self.path)))
+                data = with_spare(lambda: watched_read(Path.read_bytes, Path(self.path)))
             except FileNotFoundError:
                 return []
             except OSError as e:

@@ -11,10 +11,9 @@ import contextlib
 import os
 from collections.abc import Callable, Iterator
 from struct import Struct
-from threading import Lock
 from typing import NamedTuple
 
-from odradek.log._disk import full_sync, watched
+from odradek.log._disk import full_sync, watched, watched_read
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files._order import FIELDS, check_batches
 from odradek.log.files._read_errors import read_at
@@ -23,6 +22,7 @@ from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exist
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
+from odradek.timer._traced_lock import TracedLock
 
 LOG_OVERHEAD = 12
 HEADER_TO_MAGIC = 17
@@ -62,7 +62,7 @@ class FileRecords(MovableFile):
         bound: OpenFileBound | None = None,
     ) -> None:
         self.path = path
-        self._lock = Lock()
+        self._lock = TracedLock()
         self._file: OpenFile | None = None
         self._bound = bound
         # Whether something was written that no fsync has covered. What lies there at a start is known to be durable,
@@ -261,7 +261,7 @@ class FileRecords(MovableFile):
         file = OpenFile(open_within(self._bound, self, self.path, os.O_RDWR | os.O_CREAT))
         if is_lost and old is not None:
             for position in range(0, self.size, _READ_BYTES):
-                pwrite_fully(file.fd, watched(os.pread, old.fd, _READ_BYTES, position), position)
+                pwrite_fully(file.fd, watched_read(os.pread, old.fd, _READ_BYTES, position), position)
             full_sync(file.fd)
         self.close()
 

@@ -23,6 +23,7 @@ from odradek.log.errors import CorruptIndexError, LogError
 from odradek.log.files._read_errors import read_at
 from odradek.log.files.handles import MovableFile, pread_fully, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within, with_descriptor
+from odradek.timer._traced_lock import TracedLock
 
 WARM_BYTES = 8192
 _READ_AHEAD_BYTES = 1 << 20
@@ -52,7 +53,7 @@ class IndexFile(MovableFile):
         self.base_offset = base_offset
         self.max_size = max_size
         self.entries = 0
-        self._lock = lock or RLock()
+        self._lock = lock or TracedLock()
         self._bound = bound
         self._fd = -1
         self._map: mmap.mmap | None = None

@@ -8,7 +8,7 @@ import os
 import re
 from pathlib import Path
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched, watched_read
 from odradek.log.errors import InconsistentMetadataError, StorageError
 from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.spare_descriptors import with_spare
@@ -37,7 +37,7 @@ class PartitionMetadataFile:
         Raises InconsistentMetadataError when it does not parse, and StorageError.
         """
         try:
-            text = with_spare(lambda: watched(Path.read_bytes, self.path)).decode("utf-8", "replace")
+            text = with_spare(lambda: watched_read(Path.read_bytes, self.path)).decode("utf-8", "replace")
         except FileNotFoundError:
             return None
         except OSError as error:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import os
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched_read
 from odradek.log.files._salvaged import salvage_file, unused_path
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
@@ -21,9 +21,9 @@ _READ_BYTES = 1 << 20
 def is_torn_write(records: FileRecords, position: int, max_batch_bytes: int) -> bool:
     """Whether the file has at most one batch from `position` on, followed by nothing but zeros."""
     file = records.open()
-    length = int.from_bytes(watched(os.pread, file.fd, LOG_OVERHEAD, position)[8:])
+    length = int.from_bytes(watched_read(os.pread, file.fd, LOG_OVERHEAD, position)[8:])
     end = position + LOG_OVERHEAD + (length if length <= max_batch_bytes else 0)
-    chunks = (watched(os.pread, file.fd, _READ_BYTES, at) for at in range(end, records.size, _READ_BYTES))
+    chunks = (watched_read(os.pread, file.fd, _READ_BYTES, at) for at in range(end, records.size, _READ_BYTES))
     return all(chunk == bytes(len(chunk)) for chunk in chunks)
 
 

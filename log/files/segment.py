@@ -12,7 +12,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from operator import gt
-from threading import RLock
 
 from odradek.log._disk import watched
 from odradek.log.config import MAX_INT64, LogConfig
@@ -37,6 +36,7 @@ from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.time_index import TimeIndex, TimestampOffset
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET
+from odradek.timer._traced_lock import TracedLock
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
 _RECENT_POSITIONS = 64
@@ -127,7 +127,7 @@ class LogSegment:
             preallocate=config.segment_bytes if config.preallocate else 0,
             bound=bound,
         )
-        lock = RLock()  # one for the three: a lock takes as much memory as an index
+        lock = TracedLock()  # one for the three: a lock takes as much memory as an index
         self.offset_index = OffsetIndex(self._path(INDEX_SUFFIX), base_offset, index_bytes, bound=bound, lock=lock)
         self.time_index = TimeIndex(self._path(TIME_INDEX_SUFFIX), base_offset, index_bytes, bound=bound, lock=lock)
         self.txn_index = TransactionIndex(self._path(TXN_INDEX_SUFFIX), base_offset, bound=bound, lock=lock)

@@ -6,10 +6,10 @@ import errno
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from threading import RLock
 from typing import TypeVar
 
 from odradek.log._disk import watched, watched_close
+from odradek.timer._traced_lock import TracedLock
 
 T = TypeVar("T")
 
@@ -18,7 +18,7 @@ NO_DESCRIPTOR = (errno.EMFILE, errno.ENFILE)
 
 # One pool for the process, like the descriptor table.
 _spares: list[int] = []
-_lock = RLock()
+_lock = TracedLock()
 
 
 def keep_spares(count: int) -> None:

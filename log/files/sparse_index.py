@@ -8,7 +8,7 @@ from struct import Struct
 from threading import RLock
 from typing import ClassVar, Generic, TypeVar
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched_read
 from odradek.log.files.index_file import WARM_BYTES, IndexFile
 from odradek.log.files.open_file_bound import OpenFileBound
 
@@ -67,7 +67,7 @@ class SparseIndex(IndexFile, Generic[E]):
         """Take the entries, up to a preallocated tail, from the file that has the name now, or from an empty one."""
         with self._lock:
             self.close_handles()
-            content = watched(_read_and_close, self._open(os.O_RDONLY | os.O_CREAT))
+            content = watched_read(_read_and_close, self._open(os.O_RDONLY | os.O_CREAT))
             self._length, self._last = len(content), None
             self.entries = min(-(-len(content.rstrip(b"\0")) // self.ENTRY_SIZE), self._length // self.ENTRY_SIZE)
             _, self.max_entries = self._sizes(max(self.max_size, self._length))

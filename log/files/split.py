@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from functools import partial
 
-from odradek.log._disk import full_sync, watched, watched_close
+from odradek.log._disk import full_sync, watched, watched_close, watched_read
 from odradek.log.files._read_errors import read_around
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
@@ -59,7 +59,7 @@ def copy_range(source: FileRecords, start: int, end: int, path: str) -> None:
         while position < end:
             file = source.open()  # Held: the descriptor closes with its last reference.
             data, _ = read_around(
-                partial(watched, os.pread, file.fd), min(_COPY_BYTES, end - position), position, tries_all=True
+                partial(watched_read, os.pread, file.fd), min(_COPY_BYTES, end - position), position, tries_all=True
             )
             if not data:  # the file has lost its end
                 break

@@ -23,6 +23,7 @@ from odradek.log.files._read_errors import read_at
 from odradek.log.files.file_range import OpenFile
 from odradek.log.files.handles import MovableFile, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
+from odradek.timer._traced_lock import TracedLock
 
 ENTRY = struct.Struct(">hqqqq")
 ENTRY_SIZE = ENTRY.size
@@ -59,7 +60,7 @@ class TransactionIndex(MovableFile):
         self.path = os.fspath(path)
         self.base_offset = base_offset
         self._bound = bound
-        self._lock = lock or RLock()
+        self._lock = lock or TracedLock()
         self._dirty: object = False  # as in `IndexFile`
         self._size = 0
         self._sums: list[int] | None = None  # the CRC-32 of the file up to the end of each block; see `_load`

@@ -18,7 +18,7 @@ from contextlib import suppress
 from threading import Lock
 from typing import NamedTuple
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched, watched_read
 from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import Intact
 from odradek.log.files._page_cache import is_cached
@@ -143,7 +143,9 @@ class Scrubber:
 
     def _exists(self, place: _Place) -> bool:
         log = self._table.current.get(place.partition)
-        return log is not None and not log.has_failed and log.local.segments.get(place.base_offset) is not None
+        if log is None or log.offline or log.parent_dir not in self._live_dirs():
+            return False
+        return log.local.segments.get(place.base_offset) is not None
 
     def _count_damage(self) -> int:
         return sum(len(damage_of(log)) for log in self._table.all() if log.damage)
@@ -299,11 +301,11 @@ class Scrubber:
 def read_sparing_cache(fd: int, size: int, position: int) -> bytes:
     """`os.pread` that leaves the page cache as it was: what it had to read from the disk is dropped again."""
     if not hasattr(os, "posix_fadvise"):  # macOS
-        return watched(os.pread, fd, size, position)
+        return watched_read(os.pread, fd, size, position)
     # No readahead, which would pass for somebody else's pages.
     watched(os.posix_fadvise, fd, 0, 0, os.POSIX_FADV_RANDOM)
     was_cached = is_cached(fd, position + size - 1, 1)
-    data = watched(os.pread, fd, size, position)
+    data = watched_read(os.pread, fd, size, position)
     if not was_cached:
         start = position - position % mmap.PAGESIZE  # only whole pages are dropped
         watched(

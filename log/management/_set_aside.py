@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 
-from odradek.log._disk import full_sync, watched
+from odradek.log._disk import full_sync, watched, watched_read
 from odradek.log.config import MAX_INT64
 from odradek.log.files._batch_scan import BatchScan, Broken
 from odradek.log.files._read_errors import read_around, read_at
@@ -126,7 +126,7 @@ def _read_part(log: PartitionLog, name: str, position: int, size: int) -> bytes:
     """Empty if the file has been removed, and with zeros for what the disk cannot read."""
     with suppress(FileNotFoundError), _opened(os.path.join(log.directory, name), os.O_RDONLY) as fd:
         size = max(0, min(size, watched(os.fstat, fd).st_size - position))
-        return read_around(partial(watched, os.pread, fd), size, position, tries_all=True)[0]
+        return read_around(partial(watched_read, os.pread, fd), size, position, tries_all=True)[0]
     return b""
 
 

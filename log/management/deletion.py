@@ -8,6 +8,7 @@ from functools import partial
 from threading import Lock
 from typing import TYPE_CHECKING
 
+from odradek.log._directory.log_dir import Lane
 from odradek.log.errors import StorageError
 from odradek.log.partition.local_log import LogEnvironment
 
@@ -56,7 +57,7 @@ class DeletionQueue:
                     wait = self._wait_ms() if self._queue else self.delay_ms
                     break
                 log, _ = self._queue.popleft()
-            self._env.disks[log.parent_dir].run(partial(_delete, log))
+            self._env.disks[log.parent_dir].submit(Lane.BACKGROUND, partial(_delete, log))
         if not self._stopped:
             self._env.scheduler.schedule_once("kafka-delete-logs", self.run, max(1, wait))
 

@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from threading import Lock
 from typing import TYPE_CHECKING
 
+from odradek.log._directory.log_dir import LogDir
 from odradek.log.errors import LogError
 from odradek.log.files.names import LOG_SUFFIX, DirectoryKind, parse_dir_name
 from odradek.log.management.loader import LoadOptions
-from odradek.log.management.log_dir import LogDir
 from odradek.log.partition._damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from threading import RLock
 
 from odradek.log.errors import LogError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._traced_lock import TracedLock
 
 
 class LogTable:
@@ -17,7 +17,7 @@ class LogTable:
     """
 
     def __init__(self) -> None:
-        self.lock = RLock()
+        self.lock = TracedLock()
         self.current: dict[TopicPartition, PartitionLog] = {}
         self.future: dict[TopicPartition, PartitionLog] = {}
         self.strays: dict[TopicPartition, PartitionLog] = {}

@@ -7,12 +7,12 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 
+from odradek.log._directory.log_dir import LogDir
 from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import LogError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.management._set_aside import recount_set_aside
-from odradek.log.management.log_dir import LogDir
 from odradek.log.management.log_table import LogTable
 from odradek.log.management.manager_settings import LogManagerSettings
 from odradek.log.partition.local_log import LogEnvironment

@@ -14,6 +14,8 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek.log._directory.admission import GO, Use
+from odradek.log._directory.log_dir import LogDir
 from odradek.log._disk import watched
 from odradek.log.cleaner.cleaner_threads import CleanerConfig, LogCleaner
 from odradek.log.config import LogConfig
@@ -34,7 +36,6 @@ from odradek.log.management._scrubber import Scrubber
 from odradek.log.management.deletion import DeletionQueue
 from odradek.log.management.dir_identity import LogDirLayoutError, check_distinct
 from odradek.log.management.loader import LoadOptions, open_log
-from odradek.log.management.log_dir import LogDir
 from odradek.log.management.log_dir_loading import LoadProgress, close_logs, closing_threads, load_log_dir
 from odradek.log.management.log_metrics import LogMetrics
 from odradek.log.management.log_table import LogTable
@@ -115,12 +116,11 @@ class LogManager:
                 workers=workers,
                 checkpoint_recovery_points=lambda path: self.maintenance.checkpoint_recovery_points(path),
             )
-        self._dirs = {path: LogDir(path) for path in _absolute(log_dirs)}
-        self._live: dict[str, LogDir] = {}
+        self._dirs = {path: self.env.disks[path] for path in _absolute(log_dirs)}
         self._deletions = DeletionQueue(self.env, settings.file_delete_delay_ms)
         self.maintenance = LogMaintenance(
             self._table,
-            lambda: [self._live[path] for path in self.live_log_dirs],
+            self._online,
             self.env,
             settings,
             self.report_failure,
@@ -160,12 +160,10 @@ class LogManager:
                 log_dir.lock()
             except (OSError, StorageError) as error:
                 self.report_failure(path, f"opening the log directory: {error}")
-                continue
-            self._live[path] = log_dir
         self._check_meta_properties()
         self._review_strays(find_assignment)
         self._require_live_dir()
-        for log_dir in list(self._live.values()):
+        for log_dir in self._locked():
             self._load(log_dir)
         self.maintenance.forget_missing()
         self._require_live_dir()
@@ -190,7 +188,7 @@ class LogManager:
     def _check_meta_properties(self) -> None:
         """Every directory must be this broker's; new ones are marked as such."""
         found: dict[str, MetaProperties | None] = {}
-        for path in list(self._live):
+        for path in self.live_log_dirs:
             try:
                 found[path] = read_meta_properties(path)
             except StorageError as error:
@@ -209,7 +207,7 @@ class LogManager:
         review = StrayReview(find_assignment, self.env.chance)
         for path in self.live_log_dirs:
             try:
-                review.inspect(self._live[path].partition_directories())
+                review.inspect(self._dirs[path].partition_directories())
             except (OSError, StorageError) as error:
                 self.report_failure(path, f"inspecting partition directories: {error}")
         for directory, name in review.plan(all_dirs_online=not self.offline_log_dirs):
@@ -251,7 +249,8 @@ class LogManager:
         if self.cleaner is not None:
             self.cleaner.shutdown()
         self._deletions.stop()
-        for path, log_dir in list(self._live.items()):
+        for log_dir in self._locked():
+            path = log_dir.path
             try:
                 clean = self._close_logs(path, adds_threads)
                 self.maintenance.checkpoint(path)
@@ -261,7 +260,7 @@ class LogManager:
                     log_dir.write_clean_shutdown_marker()
             except (OSError, StorageError):
                 logger.exception("%s: could not be shut down cleanly; it will be recovered", path)
-        for log_dir in self._live.values():
+        for log_dir in self._locked():
             try:
                 log_dir.unlock()
             except OSError:
@@ -286,7 +285,14 @@ class LogManager:
 
     @property
     def live_log_dirs(self) -> list[str]:
-        return [path for path in self._live if not self.env.disks[path].state.has_failed]
+        return [each.path for each in self._online()]
+
+    def _online(self) -> list[LogDir]:
+        return [each for each in self._dirs.values() if each.is_online]
+
+    def _locked(self) -> list[LogDir]:
+        """A directory that has failed stays locked until its logs have been taken offline."""
+        return [each for each in self._dirs.values() if each.is_locked]
 
     @property
     def offline_log_dirs(self) -> list[str]:
@@ -296,11 +302,11 @@ class LogManager:
     @property
     def high_watermark_checkpoints(self) -> dict[str, OffsetCheckpoint]:
         """The high watermark checkpoint of each live directory."""
-        return {path: self._live[path].high_watermarks for path in self.live_log_dirs}
+        return {each.path: each.high_watermarks for each in self._online()}
 
     def report_failure(self, directory: str, message: str) -> None:
         """A disk has failed; told once per directory. Called under any lock, so the work is done elsewhere."""
-        if directory not in self._dirs or not self.env.disks.fail(directory):
+        if directory not in self._dirs or not self._dirs[directory].fail():
             return
         logger.error("taking log directory %s offline: %s", directory, message)
         if self._on_dir_failure is not None:
@@ -314,7 +320,7 @@ class LogManager:
     def handle_log_dir_failure(self, directory: str) -> list[TopicPartition]:
         """Take a directory offline: its logs are closed and forgotten. Returns the partitions that went with it."""
         path = os.path.abspath(directory)
-        self.env.disks.fail(path)
+        self.env.disks[path].fail()
         gone = self._take_offline(path)
         for log in gone:
             if log.is_future:
@@ -326,16 +332,14 @@ class LogManager:
 
     def _take_offline(self, path: str) -> list[PartitionLog]:
         gone = self._table.take_dir(path)
-        log_dir = self._live.pop(path, None)
         for log in gone:
             self._metrics.remove_log(log)
         for log in [*gone, *self._deletions.remove_dir(path)]:
             log.close_handles()
-        if log_dir is not None:
-            try:
-                log_dir.unlock(remove=False)
-            except OSError:
-                logger.exception("%s: could not release the lock", path)
+        try:
+            self.env.disks[path].unlock(remove=False)
+        except OSError:
+            logger.exception("%s: could not release the lock", path)
         return gone
 
     # ---- logs
@@ -426,7 +430,7 @@ class LogManager:
     def place(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, str]:
         """Choose where those without a log get theirs, without touching a disk. Those that respond come first."""
         counts = {path: self._table.count_in(path) for path in self.live_log_dirs}
-        usable = [path for path in counts if self.env.disks[path].responds] or list(counts)
+        usable = [path for path in counts if self._dirs[path].admit(Use.CHANGE) is GO] or list(counts)
         places = {}
         for tp in partitions if counts else ():
             if self.directory_of(tp) is None:
@@ -556,7 +560,7 @@ class LogManager:
 
     def _update_config(self, log: PartitionLog, config: LogConfig) -> None:
         if not self.env.disks.is_free(log.lock):
-            self.env.disks[log.parent_dir].when_free(partial(self._refresh_config, log), log.lock)
+            self.env.disks.when_free(log.parent_dir, partial(self._refresh_config, log), log.lock)
             return
         ends_compaction = log.config.compact and not config.compact
         log.update_config(config)

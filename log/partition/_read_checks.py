@@ -20,7 +20,8 @@ from operator import attrgetter
 from typing import Final
 from weakref import ref
 
-from odradek.log._watch import DiskWatch
+from odradek.log._directory.log_dir import Lane
+from odradek.log._directory.watch import DiskWatch
 from odradek.log.errors import CorruptRecordError, LogError
 from odradek.log.files._batch_scan import LARGE_BYTES, EpochAt
 from odradek.log.files._checked import VALID_NS, Checked, CheckedRanges
@@ -193,7 +194,8 @@ class CheckedRead:
         if until > sent.stop and known.reach < sent.stop + lead // 2:
             # The queue keeps no file open, and the check opens none that its log has closed meanwhile.
             work = partial(self._check_ahead, ref(self.segment.records.open()), ranges, known, until)
-            self.disks.of(os.path.dirname(self.segment.path)).read_ahead((ranges, known.positions.start), work)
+            directory = self.disks.of(os.path.dirname(self.segment.path))
+            directory.submit(Lane.READ_AHEAD, work, [(ranges, known.positions.start)])
 
     def _check_ahead(self, opened: ref[OpenFile], ranges: CheckedRanges, known: Checked, until: int) -> None:
         """Extend the known range up to `until`. An error is left to the read that wants those bytes."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched, watched_read
 from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import UNREADABLE, BatchScan, Broken, EpochAt, Intact
 from odradek.log.files._damage_file import FILE_IS_GONE, Damage
@@ -77,7 +77,7 @@ class SegmentCheck:
         self.seal = Seal(0, expected.offsets.stop, 0, -1)
         """Of the files as they are once `rebuilt` is stored."""
         self._directory = directory
-        self._read_at = read_at or partial(watched, os.pread)
+        self._read_at = read_at or partial(watched_read, os.pread)
 
     @property
     def has_wrong_aborts(self) -> bool:

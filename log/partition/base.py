@@ -6,9 +6,9 @@ import logging
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from threading import RLock
 from typing import TYPE_CHECKING, TypeVar
 
+from odradek.log._directory.admission import REFUSE, Use
 from odradek.log._disk import watched
 from odradek.log.config import LogConfig
 from odradek.log.errors import (
@@ -31,6 +31,7 @@ from odradek.log.producers.producer_state import (
     ProducerStateManager,
 )
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._traced_lock import TracedLock
 
 if TYPE_CHECKING:
     from odradek.log.files.segment import LogSegment
@@ -77,7 +78,7 @@ class LogBase:
     ) -> None:
         self.local = local
         self.env = local.env
-        self.lock = RLock()
+        self.lock = TracedLock()
         self.log_start_offset = log_start_offset
         self.recorded_start = log_start_offset
         """Records below it are never served again. The log start offset is higher if it comes from the first segment or
@@ -186,7 +187,7 @@ class LogBase:
         return self.leader_epoch_cache.latest_epoch
 
     @property
-    def files_lock(self) -> RLock:
+    def files_lock(self) -> TracedLock:
         """Keeps the directory and its file names as they are, for slow work that must not hold `lock`.
 
         For the order of the two, see `broker/_lock_order.py`.
@@ -238,7 +239,7 @@ class LogBase:
     @property
     def has_failed(self) -> bool:
         """Whether its log directory has failed. It goes offline a little later."""
-        return self.offline or self.env.disks[self.parent_dir].state.has_failed
+        return self.offline or self.env.disks[self.parent_dir].admit(Use.FOLLOW) is REFUSE
 
     @property
     def is_stray(self) -> bool:

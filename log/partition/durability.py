@@ -40,7 +40,7 @@ class LogDurability(LogBase):
             self.env.writes.later(self._in_directory(self.store_leader_epochs))
 
     def _in_directory(self, write: Callable[[], None]) -> Callable[[], None]:
-        return partial(self.env.disks[self.parent_dir].run, write)
+        return self.env.disks[self.parent_dir].in_background(write)
 
     def store_leader_epochs(self) -> None:
         """Have the file say what the leader epochs are, until something that rests on them makes it durable."""

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from odradek.log.files.checkpoint import CheckpointFile, parse_integer
+from odradek.timer._traced_lock import TracedLock
 
 logger = logging.getLogger("log.leader_epoch")
 
@@ -82,7 +83,7 @@ class LeaderEpochCache:
         """Whether the file, as far as it is written, would outlive the machine."""
         self.is_urgent = True
         """For `defer`: False if the last change is a new epoch of an appended batch, which recovery finds again."""
-        self.write_lock = threading.RLock()
+        self.write_lock = TracedLock()
         """Held while the file is written. Lookups and changes never wait for it."""
         self._lock = threading.RLock()
         # Two parallel lists, so that bisect works on plain integers.

@@ -10,12 +10,11 @@ import logging
 import os
 import shutil
 from collections.abc import Callable, Sequence
-from functools import partial
-from threading import Lock, RLock
+from threading import Lock
 from typing import TYPE_CHECKING
 
+from odradek.log._directory.watch import DiskWatch
 from odradek.log._disk import watched
-from odradek.log._watch import DiskWatch
 from odradek.log.background import BackgroundWrites
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError, OffsetOutOfRangeError
@@ -34,6 +33,7 @@ from odradek.log.partition._read_checks import MUST_WAIT, CheckedRead, RecentRea
 from odradek.log.partition.fetch_data import EMPTY_RANGE, FetchDataInfo
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.news import News
 
@@ -101,7 +101,7 @@ class LogEnvironment:
 
     def schedule_in(self, log_dir: str, name: str, work: Callable[[], None], delay_ms: int = 0) -> None:
         """Have background work done in a log directory. A slow one does not use up the scheduler's threads."""
-        self.scheduler.schedule_once(name, partial(self.disks[log_dir].run, work), delay_ms)
+        self.scheduler.schedule_once(name, self.disks[log_dir].in_background(work), delay_ms)
 
     def jitter_ms(self, config: LogConfig) -> int:
         """How much earlier than `segment.ms` a new segment rolls, drawn once per segment."""
@@ -160,7 +160,7 @@ class LocalLog:
         self.env = env
         self.last_flushed_ms = env.clock.wall_ms()
         # A file counts as clean from the start of its sync, so a second flush has to wait for the first.
-        self._flush_lock: RLock | None = None  # made at the first flush: thousands of logs are idle
+        self._flush_lock: TracedLock | None = None  # made at the first flush: thousands of logs are idle
         self._reads: RecentReads | None = None
         self.truncations = 0
         """Tells a flush, which holds no lock, that offsets may have other records than when it began."""
@@ -380,9 +380,8 @@ class LocalLog:
     def flush(self, offset: int) -> None:
         """fsync every segment with data between the recovery point and `offset`. Raises `OSError`."""
         with _MAKING_LOCKS:
-            lock = self._flush_lock = self._flush_lock or RLock()
-        watched(_wait_for_flush, self.directory, lock)  # a producer may wait here for a background flush
-        try:
+            lock = self._flush_lock = self._flush_lock or TracedLock()
+        with lock:
             flushed = self.segments.between(self.recovery_point, offset)
             new_name = False
             for segment in flushed:
@@ -394,8 +393,6 @@ class LocalLog:
                         raise
             if new_name:
                 fsync_directory(self.directory)
-        finally:
-            lock.release()
 
     def _timed_flush(self, segment: LogSegment) -> bool:
         clock = self.env.clock
@@ -501,10 +498,6 @@ class LocalLog:
     def close_handles(self) -> None:
         for segment in self.segments:
             segment.close_handles()
-
-
-def _wait_for_flush(_: str, lock: RLock) -> None:
-    lock.acquire()
 
 
 def _nothing(at: LogOffsetMetadata, include_aborted: bool) -> FetchDataInfo:

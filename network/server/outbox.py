@@ -7,7 +7,7 @@ import os
 from collections import deque
 from typing import Any, Final, cast
 
-from odradek.log._disk import watched
+from odradek.log._disk import watched_read
 from odradek.log.files._page_cache import is_cached, reports_evictions
 from odradek.network.protocol._file_range import FileRange, InMemory, is_file_range
 from odradek.network.server.transport import Transport
@@ -49,13 +49,13 @@ def read_cached(fd: int, position: int, size: int) -> bytearray | None:
     if not size:
         return buffer
     try:
-        count = watched(os.preadv, fd, [buffer], position, os.RWF_NOWAIT if _probe_supported else 0)
+        count = watched_read(os.preadv, fd, [buffer], position, os.RWF_NOWAIT if _probe_supported else 0)
     except BlockingIOError:
         return None
     except OSError as error:
         if error.errno not in _CANNOT_TELL:
             return None  # the usual way will find it too
-        count = watched(os.preadv, fd, [buffer], position)
+        count = watched_read(os.preadv, fd, [buffer], position)
     return buffer if count == size else None
 
 
@@ -213,7 +213,7 @@ class Outbox:
                 self._cold = (file_range, at, chunk)
                 return -1
             self._warm_until = at + chunk
-        sent = watched(transport.sendfile, file_range.fd, at, self._warm_until - at)
+        sent = watched_read(transport.sendfile, file_range.fd, at, self._warm_until - at)
         if sent == 0:
             raise ShortFile(f"file ended at {at}, {self._range_end - at} bytes before the end of its range")
         self._range_at = at + sent

@@ -836,3 +836,19 @@ def test_syncs_hang_on_all_replicas_while_a_topic_comes_or_goes_and_the_others_a
         wire.pause(0.25)
     assert seen_partitions(broker, other)[0] == (0, {0, 1, 2}, {0, 1, 2})
     assert not any("is stalled" in each.process.log_file.read_text() for each in cluster.brokers)
+    if event == "deletion":
+        assert "does not respond" not in run("cluster", "health", "--bootstrap-server", broker.address).out
+
+
+def test_a_first_write_that_waits_for_the_sync_of_its_topic_id_is_reported(site):
+    cluster = site(directories=1)
+    stuck, other = cluster.connect(), cluster.topic_in(0)
+    cluster.disk.hang("sync")
+    topic = cluster.create_topic()
+    cluster.wait_hanging()
+    send(stuck, topic)
+    assert not write(cluster.victim, other).error_code
+    eventually(lambda: cluster.metric("stalledlogdirectorycount") == 1, "a stalled directory")
+    assert f"{topic}-0/partition.metadata" in cluster.get("/health/ready")[1]
+    cluster.disk.recover()
+    assert outcome(stuck).base_offset == 0

@@ -141,5 +141,5 @@ def crash(manager: LogManager, scheduler: BackgroundScheduler) -> None:
     scheduler.shutdown()
     for log in manager.all_logs():
         log.close_handles()
-    for log_dir in manager._live.values():
+    for log_dir in manager._locked():
         log_dir.unlock(remove=False)

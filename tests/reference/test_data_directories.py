@@ -226,7 +226,7 @@ def test_kafka_recovers_what_we_leave_in_a_crash(make_cluster: Callable[..., Clu
     for log in engine.manager.all_logs():
         log.close_handles()
     engine.scheduler.shutdown()
-    for log_dir in engine.manager._live.values():
+    for log_dir in engine.manager._locked():
         log_dir.unlock(remove=False)
     with active.open("r+b") as file:
         file.truncate(active.stat().st_size - 7)

@@ -236,7 +236,7 @@ class Node:
         self.answered.clear()
         for log in self.log_manager.all_logs():
             log.close_handles()
-        for log_dir in self.log_manager._live.values():
+        for log_dir in self.log_manager._locked():
             log_dir.unlock(remove=False)
 
     def send(

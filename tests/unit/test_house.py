@@ -49,8 +49,8 @@ ORDERS = {
         _sockets protocol sasl tls oauth config_providers client server
     """,
     "log": """
-        topic_partition errors java_values config _disk _directory _watch background helper_process _limited_process
-        records files producers partition cleaner management _remote tools
+        topic_partition errors java_values config _disk background helper_process _limited_process
+        records files _directory producers partition cleaner management _remote tools
     """,
     "broker": """
         _lock_order linear_regex internal_topic_names gauge_family metrics registration _departure stopping stop_signals

@@ -28,6 +28,7 @@ from odradek.broker.replication._replica.machine import Replica
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.metrics import ReplicaMetrics
+from odradek.log._directory.log_dir import LogDir
 from odradek.log.config import LogConfig
 from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.partition.fetch_data import FetchIsolation
@@ -217,8 +218,8 @@ def test_fetcher_state() -> None:
     """Partitions are added, removed and looked at while a round is under way."""
     asked: list[int] = []
     log: Any = SimpleNamespace(latest_epoch=3, log_start_offset=0, recorded_start=0, high_watermark=5, log_end_offset=5)
-    log.env = SimpleNamespace(disks=SimpleNamespace(stalled=()))
-    partition = SimpleNamespace(log=log, replica=Replica())
+    log.parent_dir, log.topic_partition, log.env = "data", None, SimpleNamespace(disks={"data": LogDir("data")})
+    partition = SimpleNamespace(log=log, replica=Replica("t-0"))
     here: Any = SimpleNamespace(get_log=lambda tp: log, log_of=lambda *_: log, get=lambda tp: partition)
 
     def fetch(wanted: dict[TopicPartition, object], changed: object) -> dict[TopicPartition, object]:

@@ -88,7 +88,8 @@ class OffsetService:
                 groups[group_id] = group
             admitted.append(commit)
         for group_id in sorted(groups):
-            groups[group_id].lock.acquire()
+            if not (lock := groups[group_id].lock).acquire(False):
+                lock.take()
         try:
             for commit in admitted:
                 committer, offsets, callback = commit

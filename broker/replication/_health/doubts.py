@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
@@ -24,6 +23,7 @@ from odradek.log.partition._missing import Cause, Missing, overlaps
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Doubt, History
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.plurals import counted
 
 logger = logging.getLogger("broker.replication.replica_manager")
@@ -39,7 +39,7 @@ class Doubts:
         self._partitions = partitions
         self._pending: dict[TopicPartition, Doubt] = {}
         self._histories: dict[TopicPartition, History] = {}
-        self._storing = {path: threading.Lock() for path in logs.log_dirs}
+        self._storing = {path: TracedLock() for path in logs.log_dirs}
         self._stored_losses: dict[str, set[TopicPartition]] = {}
 
     def load(self, high_watermarks: HighWatermarkCheckpoints, resumed: Resumed, snapshot: MetadataSnapshot) -> None:

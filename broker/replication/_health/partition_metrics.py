@@ -26,7 +26,7 @@ def _values(partition: Partition) -> tuple[float, ...]:
     each value being replaced as a whole, and with as few calls as can be."""
     log = partition.log
     lag = 0 if log is None else log.last_stable_offset_lag
-    if partition.leader_id != partition.environment.broker_id:
+    if not partition.replica.is_leader:
         return 0, 0, 0, 0, 0, lag
     in_sync, replicas = len(partition.isr_state.isr), partition.replication_factor
     spare = 1 if log is None else in_sync - partition.effective_min_isr

@@ -8,7 +8,13 @@ from contextlib import suppress
 from functools import partial
 
 from odradek.broker.replication._availability import is_free, when_free
-from odradek.broker.replication._replica.state import awaits_controller, must_describe_log, needs_epoch, resigns
+from odradek.broker.replication._replica.state import (
+    awaits_controller,
+    is_outdated_leader,
+    must_describe_log,
+    needs_epoch,
+    resigns,
+)
 from odradek.broker.replication.isr.alter_partition import Channel
 from odradek.broker.replication.partition import Partition
 from odradek.log.errors import StorageError
@@ -44,7 +50,7 @@ def reports_of(broker_epoch: int, asked: Iterable[Partition]) -> Reports:
         if log is not None:
             min_isrs[topic] = log.config.min_insync_replicas
         if needs_epoch(state):
-            wish = EpochWish(topic=topic, partition=number, leader_epoch=state.leader_epoch, wanted=state.wanted_epoch)
+            wish = EpochWish(topic=topic, partition=number, leader_epoch=state.told_epoch, wanted=state.wanted_epoch)
             reports.epochs.append(wish)
         if must_describe_log(state):
             with partition.lock:
@@ -73,7 +79,7 @@ def add_reports(reports: Reports, more: Reports) -> None:
 
 def _report(partition: Partition) -> Report:
     log, own, (topic, number) = partition.log, partition.replica.state, partition.topic_partition
-    report = Report(topic=topic, partition=number, leader_epoch=own.leader_epoch, doubt=Doubt.LOST)
+    report = Report(topic=topic, partition=number, leader_epoch=own.told_epoch, doubt=Doubt.LOST)
     report.resigns, report.history = resigns(own), own.history
     if log is None:
         return report
@@ -149,7 +155,7 @@ class Reporter:
     def _request(self, due: Iterable[Partition], stalled: list[TopicPartition]) -> AlterPartitionRequest:
         epoch, free = self._broker_epoch(), []
         for partition in due:
-            if partition.is_leader and partition.leader_epoch < partition.replica.state.leader_epoch:
+            if is_outdated_leader(partition.replica.state):
                 continue  # its role is changing, and the response to that request has its report
             if is_free(partition):
                 free.append(partition)

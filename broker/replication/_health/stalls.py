@@ -1,23 +1,28 @@
-"""What the replicas of a log directory do while it does not respond: `log._directory` says when that is."""
+"""What the replicas of a log directory do while it does not respond: `log/_directory/` says when that is."""
 
 from __future__ import annotations
 
 import logging
+from functools import partial
 from typing import cast
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
-from odradek.log._directory import CHECK_MS, Directory
+from odradek.log._directory.admission import CHECK_MS, GO, HUNG_MS, Use
+from odradek.log._directory.log_dir import LogDir
+from odradek.log._directory.watch import DiskWatch
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.server.socket_server import SocketServer
+from odradek.timer.metrics import Metrics
 from odradek.timer.plurals import counted
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.replication.replica_manager")
 
 
-def hosted_in(partitions: Partitions, directory: Directory) -> list[TopicPartition]:
+def hosted_in(partitions: Partitions, directory: LogDir) -> list[TopicPartition]:
     """Its online partitions, and those that it has yet to create."""
     logs = (each.log for each in partitions.online())
     found = [log.topic_partition for log in logs if log is not None and log.parent_dir == directory.path]
@@ -36,8 +41,28 @@ def is_counted_on(partitions: Partitions, metadata: MetadataCache) -> bool:
     return False
 
 
+def add_gauges(metrics: Metrics, directories: list[LogDir]) -> None:
+    gauge = partial(metrics.gauge, "kafka.log", "LogManager")
+    gauge("StalledLogDirectoryCount", lambda: sum(each.state.is_stalled for each in directories))
+    for directory in directories:
+        gauge("SlowestCallMs", partial(_slow_ms, directory), logDirectory=directory.path)
+
+
+def _slow_ms(directory: LogDir) -> float:
+    return directory.state.slow_ms
+
+
+def release_brokers(disks: DiskWatch, server: SocketServer) -> None:
+    """Before a stall, a broker loses its connection only for the sake of other directories; a follower, for a read."""
+    states = [each.state for each in disks.directories]
+    if any(each.is_stalled or (disks.has_several and each.hung_reads) for each in states):
+        server.release_brokers(followers=True)
+    elif disks.has_several and any(each.waited_ms >= HUNG_MS for each in states):
+        server.release_brokers(followers=False)
+
+
 class StalledReplicas:
-    """`on_check` listens to the `DiskWatch`. Nothing here takes a partition's lock, which a stuck call may have."""
+    """Listens to the `DiskWatch`. Nothing here takes a partition's lock, which a stuck call may have."""
 
     def __init__(
         self,
@@ -52,19 +77,14 @@ class StalledReplicas:
         self._delayed = delayed
         self._scheduler = scheduler
         self._reporter = reporter
-        self._seen: list[tuple[bool, bool, int]] = []
         self._stalled_ms, self._is_logged = 0, False
         reporter.stalled = self._leaving
 
+    def on_change(self) -> None:
+        self._scheduler.schedule_once("check-waiting-requests", self._check_waiting)
+
     def on_check(self) -> None:
-        directories = self._partitions.availability.disks.directories
-        now = [(each.state.is_blocked, each.state.is_stalled, each.late_attempts) for each in directories]
-        seen, self._seen = self._seen, now
-        if seen != now:
-            self._scheduler.schedule_once("check-waiting-requests", self._check_waiting)
-            for partition in self._partitions.online():
-                partition.note_disk()
-        if not any(each.state.is_stalled for each in directories):
+        if not any(each.state.is_stalled for each in self._partitions.availability.disks.directories):
             self._stalled_ms, self._is_logged = 0, False
             return
         if self._stalled_ms % 1_000 == 0:
@@ -76,7 +96,7 @@ class StalledReplicas:
         for partition in self._partitions.online():
             if self._delayed.is_watched(partition.topic_partition):
                 self._delayed.fetch.check_and_complete(partition.topic_partition)
-                if self._partitions.availability.obstacle(partition.topic_partition) is None:
+                if self._partitions.availability.admit(Use.READ, partition.topic_partition) is GO:
                     self._delayed.check_all(partition.topic_partition)
 
     def _leaving(self) -> list[TopicPartition]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from odradek.broker.replication._availability import Busy
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchParams, LogReadResult
-from odradek.log._directory import Directory
+from odradek.log._directory.admission import GO, REFUSE, Use
+from odradek.log._directory.log_dir import LogDir
 from odradek.log.partition.fetch_data import FetchDataInfo
 from odradek.log.partition.partition_log import PartitionLog
 
@@ -15,16 +16,18 @@ class ColdRead(LogReadResult):
 
     __slots__ = ("directory",)
 
-    def __init__(self, directory: Directory) -> None:
+    def __init__(self, directory: LogDir) -> None:
         super().__init__()
         self.directory = directory
 
 
-def reader_for(log: PartitionLog | None, *, is_follower: bool = False) -> Directory | None:
+def reader_for(log: PartitionLog | None, *, is_follower: bool = False) -> LogDir | None:
     """The directory whose reader has to read this log; None if the calling thread may. Raises `Busy`."""
     if log is None or (directory := log.env.disks.of(log.local.directory)).is_reader():
         return None
-    if not directory.takes_read(of_follower=is_follower):
+    admission = directory.admit(Use.COLD_READ)
+    # A follower's fetch also serves other directories, so it does not risk a disk on which a read hangs.
+    if admission is REFUSE or (admission is not GO and is_follower and log.env.disks.has_several):
         raise Busy
     return directory
 

@@ -14,7 +14,8 @@ from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication._leader.cold_reads import ColdRead
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchEntry, FetchParams, FetchPartitionData, LogReadResult
-from odradek.log._directory import Directory
+from odradek.log._directory.admission import GO, REFUSE, Use
+from odradek.log._directory.log_dir import Lane, LogDir
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
@@ -73,7 +74,7 @@ def read_entries(
     moved: list[TopicPartition] = []
     disks = manager.partitions.availability.disks
     for (tp, data), result in zip(entries, earlier):  # noqa: B905
-        if disks.is_blocking and manager.partitions.availability.obstacle(tp) is not None:
+        if disks.is_blocking and manager.partitions.availability.admit(Use.READ, tp) is not GO:
             results.append((tp, _not_yet(manager.partitions, tp, params, data)))
             continue
         partition = slots.get(tp)
@@ -83,7 +84,7 @@ def read_entries(
             and type(partition) is Partition
             and (log := partition.log) is not None
             and result.high_watermark == log.high_watermark
-            and result.basis == (data, reader, partition.leader_epoch, partition.leader_id, partition.topic_id)
+            and result.basis == (data, reader, partition.replica.state, partition.topic_id)
             and result.last_stable_offset == log.last_stable_offset
             and result.log_start_offset == log.log_start_offset
             and not log.offline
@@ -136,14 +137,14 @@ class PausedFetch:
     earlier: Iterable[LogReadResult | None]
     results: Results
     """The results of the entries before that partition."""
-    directory: Directory
+    directory: LogDir
 
     def resume(self, respond: Callback, then: Callback | None = None) -> None:
         """Go on with the pass, from directory to directory. The last reader gives all results to `then` or `respond`.
 
         If anything raises, `respond` gets an error for each partition; a second response to a request is dropped.
         """
-        self.directory.read(partial(self._go_on, respond, then or respond))
+        self.directory.submit(Lane.READ, partial(self._go_on, respond, then or respond))
 
     def _go_on(self, respond: Callback, then: Callback) -> None:
         try:
@@ -182,9 +183,9 @@ def _not_yet(
 
     A follower takes a high watermark for a sign that its log is the leader's. Unless that is plain, it gets an error.
     """
-    partition = partitions.get(tp)
+    partition, admission = partitions.get(tp), partitions.availability.admit(Use.READ, tp)
     log = None if partition is None else partition.leader_log()
-    if partition is None or log is None or log.has_failed or log.env.disks.late_in(tp) is not None:
+    if partition is None or log is None or log.offline or admission is REFUSE:
         return LogReadResult(ErrorCode.NOT_LEADER_OR_FOLLOWER)
     start = log.log_start_offset
     if params.replica_id >= 0:
@@ -194,7 +195,7 @@ def _not_yet(
             return LogReadResult(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         start = log.deleted_below
     # The end of a block wakes the fetch. Otherwise it has no place to watch, and waits as long as it may.
-    place = None if partitions.availability.obstacle(tp) is None else LogOffsetMetadata(data.fetch_offset)
+    place = None if admission is GO else LogOffsetMetadata(data.fetch_offset)
     return LogReadResult(ErrorCode.NONE, None, place, log.high_watermark, log.last_stable_offset, start)
 
 

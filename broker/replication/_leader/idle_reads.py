@@ -52,8 +52,8 @@ def _log_without_news(partition: Partition, data: FetchPartitionData) -> Partiti
     if (
         log is None
         or log.offline
-        or partition.leader_id != partition.environment.broker_id
-        or data.current_leader_epoch != partition.leader_epoch
+        or not partition.replica.is_leader
+        or data.current_leader_epoch != partition.replica.leader_epoch
         or data.topic_id != partition.topic_id
         or data.fetch_offset != log.local.end.message_offset
     ):

@@ -10,12 +10,13 @@ import logging
 from collections.abc import Callable
 from functools import partial
 
-from odradek.broker.replication._availability import when_free
+from odradek.broker.replication._availability import admit, allowed_lag_ms, when_free
 from odradek.broker.replication._replica import events
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, event_of
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import IsrState, LeaderAndIsr, LeaderRecoveryState, PendingExpandIsr
 from odradek.broker.replication.partition import Partition
+from odradek.log._directory.admission import REFUSE, Use
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -140,12 +141,10 @@ def _check_front(partition: Partition) -> None:
 
 
 def _out_of_sync(partition: Partition, log: PartitionLog) -> set[int]:
-    """Time in which this broker's disk has kept the followers waiting does not count against them."""
-    environment, directory = partition.environment, log.env.disks[log.parent_dir]
-    if not directory.responds:
+    environment = partition.environment
+    if (lag_ms := allowed_lag_ms(log, environment.lag_time_max_ms)) is None:
         return set()
     now = environment.clock.wall_ms()
-    lag_ms = environment.lag_time_max_ms + directory.lost_ms(environment.lag_time_max_ms)
     end = log.log_end_offset
     out = set()
     for member in partition.isr_state.isr:
@@ -172,7 +171,7 @@ def propose(
     assert new <= set(partition.assignment), f"{name}: {isr} has members with no replica here"
     assert local in isr, f"{name}: {isr} does not include the leader"
     log = partition.log
-    if log is None or log.has_failed:
+    if log is None or log.offline or admit(Use.FOLLOW, log) is REFUSE:
         return None
     own = partition.replica.state
     min_isr = log.config.min_insync_replicas if own.guidance.is_guarded or own.has_eligible else None

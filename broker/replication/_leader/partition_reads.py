@@ -66,7 +66,7 @@ def read_records(
     """
     _, offset, follower_start, _, leader_epoch, last_fetched_epoch = data
     isolation, unlocked = params.isolation, None
-    if partition.leader_id != partition.environment.broker_id:
+    if not partition.replica.is_leader:
         # A stale client is refused without the lock, which a follower holds while it truncates.
         partition.local_log(leader_epoch, require_leader=params.only_leader)
     if not partition.lock.acquire(False):
@@ -85,7 +85,7 @@ def read_records(
                     result.diverging_epoch = diverging
                     return result
             if not log.offline and offset == (place := log.read_limit(isolation)).message_offset:
-                result.basis = (data, params.reader, partition.leader_epoch, partition.leader_id, partition.topic_id)
+                result.basis = (data, params.reader, partition.replica.state, partition.topic_id)
                 if isolation is _TXN_COMMITTED:
                     result.aborted_transactions = []
             else:

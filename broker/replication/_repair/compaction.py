@@ -9,9 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from odradek.broker.replication._availability import admit
 from odradek.broker.replication._repair.peers import NO_ANSWER, Peers
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
+from odradek.log._directory.admission import GO, REFUSE, Use
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import StorageError
 from odradek.log.management.manager import LogManager
@@ -27,7 +29,7 @@ def summary_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> 
     A damaged log counts as not compacted, since its repair may bring older values back.
     """
     log = logs.get_log(tp)
-    if log is None or log.notes.has_history_mark or not logs.env.disks[log.parent_dir].responds:
+    if log is None or log.notes.has_history_mark or admit(Use.BACKGROUND, log) is REFUSE:
         return LogSummary(is_readable=False)
     damage = [Offsets(start=each.first_offset, end=each.last_offset + 1) for each in damage_of(log)]
     summary = LogSummary(
@@ -38,7 +40,8 @@ def summary_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> 
         removals = removals_of(log, cleaned)
     except StorageError:
         return LogSummary(is_readable=False)
-    if logs.cleaner is not None and log.config.compact and not damage and partitions.availability.obstacle(tp) is None:
+    is_admitted = partitions.availability.admit(Use.READ, tp) is GO
+    if logs.cleaner is not None and log.config.compact and not damage and is_admitted:
         summary.clean_offset = max(summary.clean_offset, cleaned)
     summary.removed_below = max(removals.removed_below, removals.cleaning_below)
     summary.unknown_below, summary.settled_below = removals.unknown_below, max(cleaned, *removals)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import NamedTuple
 
-from odradek.broker.replication._replica.state import Disk, StoreWait
+from odradek.broker.replication._replica.state import StoreWait
 from odradek.network.protocol._replica_tags import Doubt, Guidance, History
 
 
@@ -29,7 +29,10 @@ class Started(NamedTuple):
 
 
 class Told(NamedTuple):
-    """By LeaderAndIsr, before any change of role; also in a known leader epoch, which another controller may repeat."""
+    """A LeaderAndIsr request has arrived, and the replica has not changed its role for it yet.
+
+    The leader epoch may be a known one, since another controller can repeat it.
+    """
 
     leader_epoch: int
     guidance: Guidance
@@ -39,6 +42,9 @@ class Told(NamedTuple):
 
 
 class Leads(NamedTuple):
+    """This broker, whose id is `leader_id`, takes the role of the leader."""
+
+    leader_id: int
     leader_epoch: int
     end_offset: int
     is_recovering: bool = False
@@ -50,10 +56,14 @@ class Leads(NamedTuple):
 
 
 class Follows(NamedTuple):
-    """A leader that is known."""
+    """The replica follows a broker that is known to be alive."""
+
+    leader_id: int
+    leader_epoch: int
 
 
 class LeaderGone(NamedTuple):
+    leader_epoch: int
     high_watermark: int
 
 
@@ -113,12 +123,6 @@ class EpochNeeded(NamedTuple):
     epoch: int
 
 
-class DiskChanged(NamedTuple):
-    """Its log directory has stalled, responds again, or has failed."""
-
-    disk: Disk
-
-
 class AppendsFenced(NamedTuple):
     """Its leadership may move while a disk is stuck. `fence` rises with each such event of the broker."""
 
@@ -127,5 +131,5 @@ class AppendsFenced(NamedTuple):
 
 Event = (
     Started | Told | Leads | Follows | LeaderGone | Cleared | IsrChanged | IsrCommitted | LostRecords | DamageFound
-    | Disputes | HistoryFound | Fetched | StoreCompared | StoreAdopted | EpochNeeded | DiskChanged | AppendsFenced
+    | Disputes | HistoryFound | Fetched | StoreCompared | StoreAdopted | EpochNeeded | AppendsFenced
 )  # fmt: skip

@@ -1,17 +1,19 @@
 """The changes of a replica's state, as the table that is executed.
 
 `TABLE` says for each role which events count, with the next role and the effect on the rest of the state. Threads race
-with changes of role, so an event that a role does not list has come too late, and changes nothing.
+with changes of role, so an event that a role does not list has come too late: it is logged, and changes nothing.
 
 No effect touches a disk or the partition's lock. So events take effect at once and in order, also while a disk hangs.
 """
 
 from __future__ import annotations
 
+import logging
 import threading
 from collections.abc import Callable
 from typing import Any
 
+from odradek.broker.cluster.metadata_cache import NO_LEADER
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.acknowledged import Acknowledged
 from odradek.broker.replication._replica.events import Event, Finding
@@ -26,13 +28,15 @@ from odradek.broker.replication._replica.state import (
 from odradek.network.protocol._replica_tags import Doubt, History
 from odradek.timer.sharing import shared
 
+logger = logging.getLogger("broker.replication.partition")
+
 _WAIT_BY_DOUBT = {Doubt.NONE: StoreWait.NONE, Doubt.UNSURE: StoreWait.BRIEF, Doubt.LOST: StoreWait.UNTIL_COMPARED}
 
 
 def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
     found = {Finding.CREATED: Doubt.NONE, Finding.MISSING: Doubt.LOST, Finding.REASSIGNED: state.doubt or Doubt.UNSURE}
     state = state._replace(
-        leader_epoch=told.leader_epoch,
+        told_epoch=told.leader_epoch,
         guidance=told.guidance,
         unclean_epoch=max(state.unclean_epoch, told.guidance.unclean_epoch),
         doubt=found.get(told.finding, state.doubt),
@@ -41,7 +45,7 @@ def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
 
 
 def _isr_changed(state: ReplicaState, change: events.IsrChanged) -> ReplicaState:
-    if change.leader_epoch != state.leader_epoch or change.is_in_isr == state.is_in_isr:
+    if change.leader_epoch != state.told_epoch or change.is_in_isr == state.is_in_isr:
         return state
     return _with_membership(state, is_in_isr=change.is_in_isr, is_leader=False)
 
@@ -57,7 +61,8 @@ def _with_membership(state: ReplicaState, *, is_in_isr: bool, is_leader: bool) -
 def _lead_on(state: ReplicaState, leads: events.Leads) -> ReplicaState:
     is_unclean = leads.is_recovering and not state.guidance.is_guarded
     unclean_epoch = leads.leader_epoch if is_unclean else state.unclean_epoch
-    return _follow(state)._replace(has_eligible=state.guidance.has_eligible, unclean_epoch=unclean_epoch)
+    state = _under(state, leads.leader_id, max(state.leader_epoch, leads.leader_epoch))
+    return state._replace(has_eligible=state.guidance.has_eligible, unclean_epoch=unclean_epoch)
 
 
 def _take_over(state: ReplicaState, leads: events.Leads) -> ReplicaState:
@@ -74,12 +79,20 @@ def _needed_wait(state: ReplicaState) -> StoreWait:
     return max(state.store_wait, _WAIT_BY_DOUBT[state.doubt])
 
 
-def _follow(state: ReplicaState, _: object = None) -> ReplicaState:
-    return state._replace(dispute=None, led_up_to=-1)
+def _under(state: ReplicaState, leader_id: int, leader_epoch: int) -> ReplicaState:
+    return state._replace(leader_id=leader_id, leader_epoch=leader_epoch, dispute=None, led_up_to=-1)
+
+
+def _lose_leader(state: ReplicaState, gone: events.LeaderGone) -> ReplicaState:
+    return state._replace(leader_id=NO_LEADER, leader_epoch=gone.leader_epoch)
 
 
 def _step_down(state: ReplicaState, gone: events.LeaderGone) -> ReplicaState:
-    return state._replace(led_up_to=max(state.led_from, gone.high_watermark))
+    return _lose_leader(state, gone)._replace(led_up_to=max(state.led_from, gone.high_watermark))
+
+
+def _clear(state: ReplicaState, _: events.Cleared) -> ReplicaState:
+    return state._replace(leader_id=None, membership=Membership.UNKNOWN, dispute=None)
 
 
 def _lose(state: ReplicaState, _: object) -> ReplicaState:
@@ -104,13 +117,12 @@ def _row(role: Role, own: dict[type, Callable[[ReplicaState, Any], ReplicaState]
     is_leader = role is Role.LEADER
     return {
         events.Leads: (Role.LEADER, _lead_on if is_leader else _take_over),
-        events.Follows: (Role.FOLLOWER, _follow),
-        events.LeaderGone: (Role.CANDIDATE, _step_down if is_leader else lambda state, _: state),
-        events.Cleared: (Role.NONE, lambda state, _: state._replace(membership=Membership.UNKNOWN, dispute=None)),
+        events.Follows: (Role.FOLLOWER, lambda state, event: _under(state, *event)),
+        events.LeaderGone: (Role.CANDIDATE, _step_down if is_leader else _lose_leader),
+        events.Cleared: (Role.NONE, _clear),
         events.Told: (role, _told),
         events.IsrChanged: (role, _isr_changed),
         events.LostRecords: (role, _lose),
-        events.DiskChanged: (role, lambda state, event: state._replace(disk=event.disk)),
         events.AppendsFenced: (role, lambda state, event: state._replace(fence=event.fence)),
         **{event: (role, effect) for event, effect in own.items()},
     }
@@ -152,19 +164,38 @@ _CHANGING = threading.Lock()
 
 
 class Replica:
-    """This broker's replica of one partition. Only `take` sets its state; reading needs no lock."""
+    """This broker's replica of one partition. Only `take` sets its state; reading needs no lock.
 
-    __slots__ = ("acknowledged", "may_serve", "state", "takes_writes")
+    The other attributes follow from the state. They exist because each request asks for them.
+    """
 
-    def __init__(self) -> None:
-        self.state = ReplicaState()
-        self.may_serve, self.takes_writes = True, False  # follow from the state, and are asked for each request
+    __slots__ = ("_name", "acknowledged", "is_leader", "leader_epoch", "may_serve", "state", "takes_writes")
+
+    def __init__(self, name: object) -> None:
+        """`name` stands for the partition in the broker's log."""
+        self._name = name
         self.acknowledged = Acknowledged()
+        self._set(shared(ReplicaState()))
 
     def take(self, event: Event) -> ReplicaState:
         """Returns the new state."""
         with _CHANGING:
-            state = self.state = shared(transition(self.state, event))
-            self.may_serve = may_serve(state)
-            self.takes_writes = self.may_serve and state.role is Role.LEADER
+            before = self.state
+            self._set(state := shared(transition(before, event)))
+        kind = type(event).__name__
+        if type(event) not in TABLE[before.role]:
+            logger.debug("%s: dropping the event %s in the role %s", self._name, kind, before.role.name)
+        if state.role is not before.role:
+            # `Partition` has logged a new leader or follower already, with its offsets.
+            level = logging.INFO if state.role is Role.NONE else logging.DEBUG
+            logger.log(level, "%s: the role changes from %s to %s", self._name, before.role.name, state.role.name)
+        if state.doubt is not before.doubt:
+            logger.info(
+                "%s: the doubt changes from %s to %s (%s)", self._name, before.doubt.name, state.doubt.name, kind
+            )
         return state
+
+    def _set(self, state: ReplicaState) -> None:
+        self.state, self.leader_epoch, self.is_leader = state, state.leader_epoch, state.role is Role.LEADER
+        self.may_serve = may_serve(state)
+        self.takes_writes = self.may_serve and self.is_leader

@@ -32,12 +32,6 @@ class Membership(Enum):
     OUT = auto()
 
 
-class Disk(Enum):
-    RESPONDS = auto()
-    STALLED = auto()
-    FAILED = auto()
-
-
 class StoreWait(IntEnum):
     """How long a new leader of a tiered partition refuses requests while it cannot compare its log with the store."""
 
@@ -58,8 +52,11 @@ class Dispute(NamedTuple):
 
 
 class ReplicaState(NamedTuple):
+    # The role that the replica has taken.
     role: Role = Role.NONE
-    disk: Disk = Disk.RESPONDS
+    leader_id: int | None = None
+    """This is None without a role, and `NO_LEADER` for a candidate."""
+    leader_epoch: int = -1
 
     # How far its log can be trusted.
     doubt: Doubt = Doubt.NONE
@@ -68,7 +65,8 @@ class ReplicaState(NamedTuple):
     history: History = History.OWN
 
     # What the controller has said.
-    leader_epoch: int = -1
+    told_epoch: int = -1
+    """The leader epoch of the last LeaderAndIsr request. It is ahead of `leader_epoch` until the role is taken."""
     membership: Membership = Membership.UNKNOWN
     guidance: Guidance = UNGUARDED
     has_eligible: bool = False
@@ -97,7 +95,7 @@ def awaits_store(state: ReplicaState) -> bool:
 
 
 def may_serve(state: ReplicaState) -> bool:
-    return state.disk is not Disk.FAILED and not awaits_store(state) and not state.history.stays_out
+    return not awaits_store(state) and not state.history.stays_out
 
 
 def may_lead(state: ReplicaState) -> bool:
@@ -105,9 +103,9 @@ def may_lead(state: ReplicaState) -> bool:
     return is_trusted or state.role is Role.LEADER
 
 
-def may_fetch(state: ReplicaState) -> bool:
-    """A stalled replica that has left the ISR must not join again. One that the controller has kept goes on."""
-    return state.disk is Disk.RESPONDS or (state.disk is Disk.STALLED and state.is_in_isr)
+def is_outdated_leader(state: ReplicaState) -> bool:
+    """Whether the replica still leads in an earlier epoch than the one that it has been told."""
+    return state.role is Role.LEADER and state.leader_epoch < state.told_epoch
 
 
 def resigns(state: ReplicaState) -> bool:
@@ -116,7 +114,7 @@ def resigns(state: ReplicaState) -> bool:
 
 
 def needs_epoch(state: ReplicaState) -> bool:
-    return state.role is Role.LEADER and state.wanted_epoch > state.leader_epoch
+    return state.role is Role.LEADER and state.wanted_epoch > state.told_epoch
 
 
 def must_describe_log(state: ReplicaState) -> bool:

@@ -19,9 +19,8 @@ from functools import partial
 from typing import TypeVar
 
 from odradek.broker.config.versions import MetadataVersion
-from odradek.broker.replication._availability import can_follow
+from odradek.broker.replication._availability import can_follow, hurry_topic_id, may_fetch
 from odradek.broker.replication._repair.peers import NO_ANSWER
-from odradek.broker.replication._replica.state import may_fetch
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
 from odradek.broker.replication.follower._deletions import Deletions
@@ -44,6 +43,7 @@ from odradek.network.protocol._replica_tags import LogSummary
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.news import News, of_error
@@ -132,7 +132,7 @@ class ReplicaFetcher:
         self._on_bytes = on_bytes
         self._on_request = on_request
         self._truncates_on_fetch = side.version.truncates_on_fetch
-        self._lock = threading.RLock()
+        self._lock = TracedLock()
         self._states = FetchStates()
         self._given: set[TopicPartition] = set()
         """Those of `_states`, and some that have failed. `_has_any` looks without the lock, in one step."""
@@ -355,7 +355,7 @@ class ReplicaFetcher:
         if not state.is_ready(now_ms) or self._traffic.rests(tp, state):
             return None
         partition = self._partitions.get(tp)
-        if partition is None or (log := partition.log) is None or not may_fetch(partition.replica.state):
+        if partition is None or (log := partition.log) is None or not may_fetch(partition, log):
             return None
         item = (
             state.topic_id,
@@ -410,6 +410,7 @@ class ReplicaFetcher:
             return
         partition = self._partitions.get(tp)
         if partition is not None and not can_follow(partition, has_records=bool(answer.records)):
+            hurry_topic_id(partition)
             self._delay(tp)
             return
         try:

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import NamedTuple
 
@@ -14,6 +13,7 @@ from odradek.broker.replication.follower.fetcher import FailedPartitions, Replic
 from odradek.broker.replication.follower.fetcher_metrics import fetcher_meter
 from odradek.client.java_hash import absolute, string_hash
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.metrics import Metrics
 
 logger = logging.getLogger("broker.replication.follower.fetcher_manager")
@@ -42,7 +42,7 @@ class FetcherManager:
         self._metrics = metrics
         self._directory_number: Callable[[TopicPartition], int] = lambda tp: 0
         # Nobody waits under it for a fetcher that is appending. The gauges are lock-free: `list` copies in one step.
-        self._lock = threading.RLock()
+        self._lock = TracedLock()
         self._fetchers: dict[FetcherId, tuple[Node, ReplicaFetcher]] = {}
         group, type_ = "kafka.server", "ReplicaFetcherManager"
         tags = {"clientId": "Replica"}

@@ -19,6 +19,8 @@ from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.future_log import Progress
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
+from odradek.log._directory.admission import GO, Use
+from odradek.log._directory.log_dir import Lane
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.names import has_room_for_future
 from odradek.log.management.manager import LogManager
@@ -208,7 +210,8 @@ class LogDirMoves:
     def _attempt(self, tp: TopicPartition, path: str) -> None:
         disks = self._log_manager.env.disks
         source = disks[self._log_manager.directory_of(tp) or ""]
-        if not (source.responds and disks[path].responds and source.attempt(partial(self._alter_one, tp, path), [tp])):
+        is_admitted = source.admit(Use.CHANGE) is GO and disks[path].admit(Use.CHANGE) is GO
+        if not (is_admitted and source.submit(Lane.CHANGE, partial(self._alter_one, tp, path), [tp])):
             raise ApiError(ErrorCode.REQUEST_TIMED_OUT, "a log directory does not respond")
 
     def _alter_one(self, tp: TopicPartition, path: str) -> None:

@@ -14,6 +14,7 @@ from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
+from odradek.log._directory.admission import GO, REFUSE, Use
 from odradek.log.errors import StorageError
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
@@ -94,9 +95,9 @@ class DelayedFetch(DelayedOperation):
         for (tp, data), start in places if self._standby is None else chain(places, self._woken(self._standby)):
             if start is None or start.message_offset < 0:
                 continue
-            if disks.is_blocking and (directory := partitions.availability.obstacle(tp)) is not None:
-                if tp in directory.late_keys:
-                    return self.force_complete()  # its role has changed
+            if disks.is_blocking and (admission := partitions.availability.admit(Use.READ, tp)) is not GO:
+                if admission is REFUSE:
+                    return self.force_complete()  # the fetch gets an error for the partition
                 continue
             slot = slots.get(tp)
             try:
@@ -105,11 +106,8 @@ class DelayedFetch(DelayedOperation):
                     type(slot) is Partition
                     and (log := slot.log) is not None
                     and not log.offline
-                    and data.current_leader_epoch in (slot.leader_epoch, NO_EPOCH)
-                    and (
-                        (not only_leader and data.last_fetched_epoch < 0)
-                        or slot.leader_id == slot.environment.broker_id
-                    )
+                    and data.current_leader_epoch in (slot.replica.leader_epoch, NO_EPOCH)
+                    and ((not only_leader and data.last_fetched_epoch < 0) or slot.replica.is_leader)
                     and log.read_limit(isolation).message_offset == start.message_offset
                 ):
                     continue

@@ -7,7 +7,6 @@ it is replicated later. Every result therefore comes with an offset, and must no
 from __future__ import annotations
 
 import logging
-import threading
 from typing import NamedTuple
 
 from odradek.broker.coordinator._stored_records import scans_of
@@ -22,6 +21,7 @@ from odradek.log.records.batch import NO_SEQUENCE
 from odradek.log.records.record import encode_record
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer._pacing import paced
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.clock import Clock
 
 _SNAPSHOT_TYPE, _UPDATE_TYPE = b"\0\0", b"\0\1"
@@ -52,7 +52,7 @@ class Shard:
     """Not thread-safe: callers hold `lock`. Operations raise ApiError, and change nothing then."""
 
     def __init__(self, log: StateLog, config: ShareCoordinatorConfig, clock: Clock) -> None:
-        self.lock = threading.Lock()
+        self.lock = TracedLock()
         self.log = log
         self.is_open = True
         """False once this broker has stopped coordinating from this copy of the state."""

@@ -171,7 +171,7 @@ class SimBroker:
             for log in manager.all_logs():
                 with contextlib.suppress(Exception):
                     log.close_handles()
-            for log_dir in manager._live.values():
+            for log_dir in manager._locked():
                 log_dir.unlock(remove=False)
 
     def stop(self) -> None:

@@ -1,4 +1,5 @@
-"""Checks that a broker watches each call on a log directory, and that its event loop checks no records.
+"""Checks that a broker watches each call on a log directory, holds only traced locks during it, and that its event
+loop checks no records.
 
 The start and the stop are exempt: no request waits for them. So are the methods of an open file or mapping, which
 cannot be patched; the call that opens one is checked.
@@ -17,7 +18,7 @@ from functools import partial, update_wrapper
 from types import FrameType
 from typing import Any
 
-from odradek.log._disk import path_of, watched
+from odradek.log._disk import path_of, watched, watched_read
 from odradek.log.files._batch_scan import BatchScan
 from odradek.log.files._order import check_batches
 from odradek.log.partition._segment_check import SegmentCheck
@@ -26,6 +27,7 @@ from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.runtime import Task
 from tests.simulation.real.server import NETWORK_THREAD
 from tests.simulation.real.substitutes import PRODUCT, product_modules
+from tests.simulation.real.threads import TracedLock
 
 LOOP_EXCEPTIONS = {
     "LogSegment._search": "a search that finds its offset missing walks the headers of two index intervals",
@@ -37,6 +39,7 @@ _OS_CALLS = (
     "open", "posix_fadvise", "posix_fallocate", "pread", "preadv", "pwrite", "pwritev", "read", "readlink", "remove",
     "rename", "replace", "rmdir", "scandir", "stat", "statvfs", "truncate", "unlink", "utime", "write", "writev",
 )  # fmt: skip
+_WATCHERS = (watched.__code__, watched_read.__code__)
 _FRAMES = 15
 
 Guard = Callable[[Task, FrameType, Any], None]
@@ -69,15 +72,20 @@ class DiskRules:
         self._cluster.patch(owner, name, update_wrapper(guarded, function, updated=()))
 
     def _on_call(self, name: str, task: Task, frame: FrameType, file: Any) -> None:
-        if frame.f_code is watched.__code__:
+        if frame.f_code in _WATCHERS:
+            if (untraced := set(task.held) - TracedLock.names) and self._is_in_log_dir(task, path_of(file)):
+                self._broken(Invariant.WATCHED_CALLS, frame, f"{name} is called under the untraced {sorted(untraced)}")
             return
         modules = (each.f_globals.get("__name__", "") for each, _ in traceback.walk_stack(frame))
         if next(each for each in modules if each.startswith(("tests.", *PRODUCT))).startswith("tests."):
             return  # the simulation's own call, perhaps through a library
-        if not any(each.f_code is watched.__code__ for each, _ in traceback.walk_stack(frame)):
+        if not any(each.f_code in _WATCHERS for each, _ in traceback.walk_stack(frame)):
             path = path_of(file)
-            if any(f"{path}/".startswith(f"{each}/") for each in task.process.broker.log_dirs):
+            if self._is_in_log_dir(task, path):
                 self._broken(Invariant.WATCHED_CALLS, frame, f"{name} of {self._cluster.shown(path)} is not watched")
+
+    def _is_in_log_dir(self, task: Task, path: str) -> bool:
+        return any(f"{path}/".startswith(f"{each}/") for each in task.process.broker.log_dirs)
 
     def _on_check(self, task: Task, frame: FrameType, _: object) -> None:
         callers = (each.f_code.co_qualname for each, _ in traceback.walk_stack(frame))

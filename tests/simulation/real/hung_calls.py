@@ -12,7 +12,8 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-from odradek.log import _disk, _watch
+from odradek.log import _disk
+from odradek.log._directory import watch
 from odradek.log.files._checked import CheckedRanges
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.create_topics import (
@@ -70,7 +71,7 @@ def hanging_site(directory):
             site, calls = Site(cluster, cluster.patch), Calls()
             simulate_all_locks(cluster.patch)
             DiskRules(cluster)
-            for module in (_disk, _watch):
+            for module in (_disk, watch):
                 cluster.patch(module, "CALLS", calls)
             site.begin(8, min_insync_replicas=2)
             for segment in (each for number in (1, 2, 3) for each in site.log(number).segments):

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 from odradek.broker.replication._repair.attempt import Attempt
 from odradek.broker.replication._repair.peers import Peers
 from odradek.controller.config import ControllerConfig
-from odradek.log._directory import State
+from odradek.log._directory.admission import State
 from odradek.log.files.checkpoint import START_CHECKPOINT
 from odradek.log.management import _set_aside
 from odradek.log.partition._damage import Damage, damage_of, report_damage

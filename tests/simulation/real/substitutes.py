@@ -22,9 +22,10 @@ from typing import Any
 
 from odradek.broker import server
 from odradek.broker.assembly.handlers import import_handlers
-from odradek.broker.share import share_partition
 from odradek.broker.transactions.state import TransactionMetadata
 from odradek.network.client import connection
+from odradek.timer import _traced_lock
+from odradek.timer._traced_lock import TracedLock
 from tests.simulation.real import threads
 from tests.simulation.real.disk import Disk
 from tests.simulation.real.network import Net, socket_module
@@ -32,6 +33,11 @@ from tests.simulation.real.runtime import Runtime, activate
 from tests.simulation.real.server import install_event_loop
 
 PRODUCT = tuple(f"odradek.{name}." for name in ("timer", "network", "log", "controller", "client", "schemas", "broker"))
+_REAL_LOCKS = (
+    *(f"log.files.{name}" for name in ("file_records", "index_file", "segment", "spare_descriptors", "txn_index")),
+    *("log.partition.base", "log.partition.local_log", "log.management.log_table", "broker.groups.base"),
+)
+"""No thread waits under the traced locks of these modules, unless a disk hangs; see `simulate_all_locks`."""
 Patch = Callable[[Any, str, Any], None]
 
 
@@ -52,7 +58,9 @@ def installed(owner: Runtime, net: Net, disk: Disk) -> Iterator[Patch]:
                 patch(module, "threading", threads.THREADING)
             if getattr(module, "SimpleQueue", None) is SimpleQueue:
                 patch(module, "SimpleQueue", threads.SimpleQueue)
-        patch(share_partition, "RLock", threads.RLock)  # it is held while waiting for the replica's lock
+            if getattr(module, "TracedLock", None) is TracedLock and not module.__name__.endswith(_REAL_LOCKS):
+                patch(module, "TracedLock", threads.TracedLock)
+        patch(_traced_lock, "WAITS", {})
         patch(sys.modules["odradek.timer.executor"], "queue", threads.QUEUE)
         clock = sys.modules["odradek.timer.clock"]
         assert vars(clock)["time"] is time
@@ -77,15 +85,18 @@ def simulate_all_locks(patch: Patch) -> None:
         for name, value in list(vars(module).items()):
             if value is threading.Lock or value is threading.RLock:
                 patch(module, name, threads.Lock if value is threading.Lock else threads.RLock)
+            elif value is TracedLock:
+                patch(module, name, threads.TracedLock)
     patch(TransactionMetadata, "__init__", _with_simulated_lock(TransactionMetadata.__init__))
 
 
 def _with_simulated_lock(initialize: Callable[..., None]) -> Callable[..., None]:
-    """A dataclass has bound the real `RLock` as its field's factory."""
+    """A dataclass has bound the real lock as its field's factory."""
 
     def initialized(self: Any, *arguments: Any, **named: Any) -> None:
-        lock = threads.RLock()
+        lock = threads.TracedLock()
         lock.name = f"{type(self).__name__}.lock"
+        lock.names.add(lock.name)
         initialize(self, *arguments, **{"lock": lock} | named)
 
     return initialized

@@ -59,7 +59,7 @@ def test_a_failed_directory_is_given_up_by_watched_calls(tmp_path):
 @pytest.mark.parametrize(
     ("rule", "fault"),
     [
-        (Invariant.WATCHED_CALLS, (_read_errors, "watched", operator.call)),
+        (Invariant.WATCHED_CALLS, (_read_errors, "watched_read", operator.call)),
         (Invariant.LOOP_CHECKS, (cold_reads, "reader_for", lambda log, is_follower: None)),
     ],
 )

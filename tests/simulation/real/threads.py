@@ -11,8 +11,9 @@ import threading as real_threading
 from collections import deque
 from collections.abc import Callable
 from types import SimpleNamespace, TracebackType
-from typing import Any
+from typing import Any, ClassVar
 
+from odradek.timer import _traced_lock
 from tests.simulation.real.lock_order import name_of
 from tests.simulation.real.runtime import Task, active, runtime
 
@@ -89,6 +90,23 @@ class RLock(Lock):
     reentrant = True
     _is_owned = Lock.locked
     """By any simulated thread, as a real one tells it."""
+
+
+class TracedLock(RLock):
+    """`odradek.timer._traced_lock.TracedLock`, with the product's own record of the waits."""
+
+    names: ClassVar[set[str]] = set()
+    take = _traced_lock.TracedLock.take
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.names.add(self.name)
+
+    def __enter__(self) -> bool:
+        return self.take()  # and not after an attempt, which would escape the check of the order
+
+    def holder(self) -> int | None:
+        return getattr(self.owner, "number", None)
 
 
 class Condition:

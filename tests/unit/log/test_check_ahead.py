@@ -5,7 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.log._directory import MAX_READS_AHEAD
+from odradek.log._directory.admission import WAIT, Use
+from odradek.log._directory.log_dir import MAX_READS_AHEAD, Lane
 from odradek.log._disk import CALLS, watched
 from odradek.log.errors import CorruptRecordError
 from odradek.log.partition import _read_checks
@@ -26,7 +27,7 @@ class WatchedBacklog(Backlog):
         self.disks, self.queued = self.log.env.disks, []
         self.disks.watch([str(directory)], 1_000)
         [self.directory] = self.disks.directories
-        self.directory._ahead = SimpleNamespace(submit=self.queued.append, shutdown=lambda _: True)
+        self.directory._executors[Lane.READ_AHEAD] = SimpleNamespace(submit=self.queued.append, shutdown=lambda _: True)
 
     def fetch(self, offset):
         """Reads `STEP` batches, and returns whether it had to wait."""
@@ -104,7 +105,7 @@ def test_a_slow_directory_drops_those_that_are_queued_and_takes_none(backlog):
     [
         lambda it: truncate_to(it.log, 25),
         lambda it: it.log.active_segment.close_handles(),
-        lambda it: it.disks.fail(it.directory.path),
+        lambda it: it.directory.fail(),
         lambda it: it.disks.drain(),
     ],
     ids=["cut", "closed", "failed", "stopped"],
@@ -121,7 +122,7 @@ def test_the_queue_is_bounded_and_has_one_entry_for_a_reader(backlog):
     backlog.fetch(2 * STEP)
     assert len(backlog.queued) == 1
     for key in range(2 * MAX_READS_AHEAD):
-        backlog.directory.read_ahead(key, print)
+        backlog.directory.submit(Lane.READ_AHEAD, print, [key])
     assert len(backlog.queued) == MAX_READS_AHEAD
 
 
@@ -161,9 +162,9 @@ def test_one_that_hangs_stalls_the_directory_only_once_a_client_waits_for_it(bac
         assert began.wait(TIMEOUT_S)
         check(backlog.disks, 2_000)
         backlog.disks.block([threading.get_ident()])  # it has no lock for which a stuck thread could wait
-        assert (backlog.directory.responds, backlog.directory.state.hung_reads) == (True, 0)
-        backlog.directory.read(lambda: backlog.fetch(2 * STEP))
-        eventually(lambda: [file for _, file, _ in CALLS.copy().values()].count(backlog.path) == 2)
+        assert (backlog.directory.admit(Use.BACKGROUND), backlog.directory.state.hung_reads) == (WAIT, 0)
+        backlog.directory.submit(Lane.READ, lambda: backlog.fetch(2 * STEP))
+        eventually(lambda: [file for _, file, *_ in CALLS.copy().values()].count(backlog.path) == 2)
         check(backlog.disks, 2_000)
         assert (backlog.directory.state.is_stalled, backlog.directory.state.hung_reads) == (True, 1)
     finally:

@@ -19,7 +19,7 @@ from odradek.broker.replication import replica_manager
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication._leader.isr_changes import maybe_shrink_isr
 from odradek.broker.requests.registry import Call
-from odradek.log._directory import Directory
+from odradek.log._directory.log_dir import LogDir
 from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -388,8 +388,8 @@ def test_sweeps_cost_each_fetch_the_same_however_many_partitions_rest(partitions
 
 def test_the_records_of_a_woken_partition_are_checked_by_a_reader_of_its_directory(leader, follower, monkeypatch):
     reads, is_reader = [], False
-    monkeypatch.setattr(Directory, "read", lambda _, work: reads.append(work))
-    monkeypatch.setattr(Directory, "is_reader", lambda _: is_reader)
+    monkeypatch.setattr(LogDir, "submit", lambda _, lane, work: reads.append(work))
+    monkeypatch.setattr(LogDir, "is_reader", lambda _: is_reader)
     monkeypatch.setattr("odradek.log.partition._read_checks.is_cached", lambda *_: False)
     follower.begin(wait_ms=5_000)
     leader.clock.advance(3_000)

@@ -49,6 +49,7 @@ def test_only_who_may_act_as_a_broker_is_exempt(allowed: bool, kinds: list[int])
     broker: Any = SimpleNamespace(
         action_queue=ActionQueue(),
         start_gate=StartGate(),
+        stall_gate=None,
         quotas=quotas,
         authorizer=SimpleNamespace(authorize=lambda *_, **__: allowed),
         controller=SimpleNamespace(controlled_shutdown=lambda _, respond: respond(ControlledShutdownResponse())),

@@ -9,7 +9,7 @@ import pytest
 
 from odradek.broker.api.describe_log_dirs import _space
 from odradek.broker.config.share_group_keys import OffsetReset
-from odradek.broker.replication._availability import can_follow
+from odradek.broker.replication._availability import can_follow, hurry_topic_id
 from odradek.broker.replication._health.stalls import is_counted_on
 from odradek.broker.replication._leader import isr_changes as changes
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
@@ -17,7 +17,7 @@ from odradek.broker.replication.isr.state import CommittedIsr
 from odradek.broker.replication.log_dirs.failure_queue import LogDirFailures
 from odradek.broker.replication.results import FetchParams, FetchPartitionData
 from odradek.broker.share.log_source import LogSource
-from odradek.log._directory import Directory
+from odradek.log._directory.log_dir import Lane, LogDir
 from odradek.log.partition._read_checks import MUST_WAIT
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -64,7 +64,7 @@ def other_directory_hangs(broker):
     over = threading.Event()
     with hanging(broker.other):
         check(broker.disks, 500)
-        broker.other.run(over.wait)
+        broker.other.submit(Lane.BACKGROUND, over.wait)
         try:
             yield
         finally:
@@ -183,12 +183,12 @@ def test_the_start_of_a_share_group_is_searched_by_the_directory(broker, monkeyp
     broker.append()
     broker.fetch(1)
     reads, source, reset = [], LogSource(broker.partition, broker.clock), OffsetReset("by_duration", 1 << 60)
-    monkeypatch.setattr(Directory, "read", lambda _, work: reads.append(work))
+    monkeypatch.setattr(LogDir, "submit", lambda _, lane, work: reads.append(work))
     assert (source.reset_offset(OffsetReset("latest", 0)), reads) == (1, [])
     for _ in range(2):
         with pytest.raises(ApiError, match="being searched"):
             source.reset_offset(reset)
-    monkeypatch.setattr(Directory, "is_reader", lambda _: True)
+    monkeypatch.setattr(LogDir, "is_reader", lambda _: True)
     [search] = reads
     search()
     assert source.reset_offset(reset) == 0
@@ -213,6 +213,7 @@ def test_a_fetcher_leaves_out_a_partition_that_a_slow_background_call_keeps(brok
     with hanging(broker.home):
         check(broker.disks, 300)
         assert (can_follow(partition, has_records=True), can_follow(partition, has_records=False)) == (False, True)
+        assert log.metadata_dirty, "a question has no side effect"
         log.metadata_dirty = False
         with taken(log.files_lock):
             assert can_follow(partition, has_records=True)
@@ -229,7 +230,7 @@ def test_a_directory_that_is_blocked_for_a_moment_is_still_described(broker):
             check(broker.disks, passed_ms)
             assert broker.home.state.is_blocked
             broker.disks.clock = SimpleNamespace(monotonic_ms=lambda: 0, wait=SystemClock().wait)  # it stays patient
-            assert _space(broker.disks, broker.home.path).error_code == error
+            assert _space(broker.home).error_code == error
 
 
 def test_the_topic_id_that_a_follower_needs_is_not_synced_behind_slow_background_work(broker):
@@ -238,9 +239,10 @@ def test_the_topic_id_that_a_follower_needs_is_not_synced_behind_slow_background
     log.metadata_dirty = True
     with hanging(broker.home):
         check(broker.disks, 300)
-        broker.home.run(over.wait)
-        broker.home.run(log.maybe_flush_metadata_file)
+        broker.home.submit(Lane.BACKGROUND, over.wait)
+        broker.home.submit(Lane.BACKGROUND, log.maybe_flush_metadata_file)
         try:
+            hurry_topic_id(partition)
             eventually(lambda: can_follow(partition, has_records=True))
         finally:
             over.set()

@@ -11,14 +11,13 @@ from odradek.broker.replication._replica.machine import TABLE, Replica, transiti
 from odradek.broker.replication._replica.state import (
     GUARDED,
     UNGUARDED,
-    Disk,
     Dispute,
     Membership,
     ReplicaState,
     Role,
     StoreWait,
     awaits_controller,
-    may_fetch,
+    is_outdated_leader,
     may_lead,
     may_serve,
     must_describe_log,
@@ -27,9 +26,9 @@ from odradek.network.protocol._replica_tags import Doubt, Guidance, History
 
 EPOCH, BOTH = 5, (False, True)
 STATES = [
-    ReplicaState(role, disk, doubt, wait, dispute, History.OWN, EPOCH, membership, guidance)
-    for role, disk, doubt, wait, dispute, membership, guidance in product(
-        Role, Disk, Doubt, StoreWait, (None, Dispute(2, 7)), Membership, (GUARDED, UNGUARDED)
+    ReplicaState(role, 2, EPOCH - 1, doubt, wait, dispute, History.OWN, EPOCH, membership, guidance)
+    for role, doubt, wait, dispute, membership, guidance in product(
+        Role, Doubt, StoreWait, (None, Dispute(2, 7)), Membership, (GUARDED, UNGUARDED)
     )
 ]
 STATES += [ReplicaState(role, doubt=Doubt.UNSURE, history=history) for role, history in product(Role, History)]
@@ -37,23 +36,31 @@ EVENTS = [
     *(e.Started(*each) for each in product(Doubt, History)),
     *map(e.HistoryFound, History),
     *(e.Told(EPOCH + 1, GUARDED, *each) for each in product(BOTH, BOTH, e.Finding)),
-    *(e.Leads(EPOCH, 9, *each) for each in product(BOTH, repeat=4)),
+    *(e.Leads(1, EPOCH, 9, *each) for each in product(BOTH, repeat=4)),
     *(e.IsrChanged(*each) for each in product((EPOCH - 1, EPOCH), BOTH)),
     *map(e.IsrCommitted, BOTH),
     *map(e.StoreCompared, StoreWait),
-    *map(e.DiskChanged, Disk),
-    *(e.Follows(), e.LeaderGone(4), e.Cleared(), e.LostRecords(), e.DamageFound(), e.Disputes(3, 8), e.Fetched()),
+    *(
+        e.Follows(2, EPOCH),
+        e.LeaderGone(EPOCH, 4),
+        e.Cleared(),
+        e.LostRecords(),
+        e.DamageFound(),
+        e.Disputes(3, 8),
+        e.Fetched(),
+    ),
     *(e.StoreAdopted(20), e.EpochNeeded(99), e.AppendsFenced(3)),
 ]
 ROLES = {e.Leads: Role.LEADER, e.Follows: Role.FOLLOWER, e.LeaderGone: Role.CANDIDATE, e.Cleared: Role.NONE}
+ROLE = "role leader_id leader_epoch"
 MAY_CHANGE = {
     e.Started: "doubt history dispute",
     e.HistoryFound: "doubt history dispute",
-    e.Told: "leader_epoch guidance unclean_epoch doubt membership store_wait",
-    e.Leads: "role doubt store_wait dispute has_eligible unclean_epoch led_from led_up_to history",
-    e.Follows: "role dispute led_up_to",
-    e.LeaderGone: "role led_up_to",
-    e.Cleared: "role membership dispute",
+    e.Told: "told_epoch guidance unclean_epoch doubt membership store_wait",
+    e.Leads: f"{ROLE} doubt store_wait dispute has_eligible unclean_epoch led_from led_up_to history",
+    e.Follows: f"{ROLE} dispute led_up_to",
+    e.LeaderGone: f"{ROLE} led_up_to",
+    e.Cleared: "role leader_id membership dispute",
     e.IsrChanged: "membership doubt store_wait",
     e.IsrCommitted: "has_eligible",
     e.LostRecords: "doubt",
@@ -63,7 +70,6 @@ MAY_CHANGE = {
     e.StoreCompared: "store_wait",
     e.StoreAdopted: "led_from",
     e.EpochNeeded: "wanted_epoch",
-    e.DiskChanged: "disk",
     e.AppendsFenced: "fence",
 }
 
@@ -104,13 +110,10 @@ def test_what_follows_from_every_state():
             assert may_lead(state)
             assert not awaits_controller(state)
             assert must_describe_log(state) is (state.role in (Role.NONE, Role.CANDIDATE))
-        if state.disk is Disk.FAILED:
-            assert not may_serve(state)
-            assert not may_fetch(state)
 
 
 def test_a_doubt_ends_when_the_replica_has_left_the_isr_and_joined_it_again():
-    listed = (e.Started(Doubt.UNSURE), e.Told(1, GUARDED, is_in_isr=True), e.Follows(), e.IsrChanged(1, True))
+    listed = (e.Started(Doubt.UNSURE), e.Told(1, GUARDED, is_in_isr=True), e.Follows(2, EPOCH), e.IsrChanged(1, True))
     assert awaits_controller(after(*listed))
     assert not awaits_controller(after(*listed, e.IsrChanged(1, False)))
     assert after(*listed, e.IsrChanged(0, False), e.IsrChanged(1, True)).doubt is Doubt.UNSURE
@@ -122,11 +125,41 @@ def test_only_a_replica_that_was_chosen_leads_in_doubt():
     assert may_lead(after(e.Started(Doubt.UNSURE), e.Told(1, Guidance(is_chosen=True), True, True)))
 
 
-def test_a_stalled_replica_fetches_only_while_it_is_in_the_isr():
-    stalled = (e.Told(1, GUARDED, True), e.Follows(), e.DiskChanged(Disk.STALLED))
-    assert may_fetch(after(*stalled))
-    assert not may_fetch(after(*stalled, e.IsrChanged(1, False)))
-    assert may_fetch(after(*stalled, e.IsrChanged(1, False), e.DiskChanged(Disk.RESPONDS)))
+def test_the_leader_and_its_epoch_change_with_the_role_and_not_with_the_request():
+    replica = Replica("t-0")
+    for event, role, is_outdated in (
+        (e.Told(1, GUARDED, True, True), (False, None, -1), False),
+        (e.Leads(1, 1, 9), (True, 1, 1), False),
+        (e.Told(2, GUARDED, True), (True, 1, 1), True),
+        (e.Follows(2, 2), (False, 2, 2), False),
+        (e.LeaderGone(3, 9), (False, -1, 3), False),
+        (e.Cleared(), (False, None, 3), False),
+    ):
+        state = replica.take(event)
+        assert ((replica.is_leader, state.leader_id, replica.leader_epoch), is_outdated_leader(state)) == (
+            role,
+            is_outdated,
+        )
+
+
+def test_changes_of_role_and_doubt_are_logged_and_so_is_a_dropped_event(caplog):
+    caplog.set_level("DEBUG", "broker.replication.partition")
+    replica = Replica("t-0")
+    for event in (
+        e.Started(Doubt.NONE),
+        e.Follows(2, 1),
+        e.IsrCommitted(True),
+        e.LostRecords(),
+        e.Fetched(),
+        e.Cleared(),
+    ):
+        replica.take(event)
+    assert [(each.levelname, each.getMessage()) for each in caplog.records] == [
+        ("DEBUG", "t-0: the role changes from NONE to FOLLOWER"),
+        ("DEBUG", "t-0: dropping the event IsrCommitted in the role FOLLOWER"),
+        ("INFO", "t-0: the doubt changes from NONE to LOST (LostRecords)"),
+        ("INFO", "t-0: the role changes from FOLLOWER to NONE"),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -135,12 +168,12 @@ def test_a_stalled_replica_fetches_only_while_it_is_in_the_isr():
     ids=["elected from outside the ISR", "elected uncleanly, with records", "joined as a follower"],
 )
 def test_only_following_a_leader_ends_the_wait_of_a_log_that_was_lost(leads, wins, wait):
-    replica = Replica()
+    replica = Replica("t-0")
     for event in (
         e.Started(Doubt.LOST),
         e.Told(1, GUARDED, is_in_isr=False),
         e.Told(2, Guidance(unclean_epoch=2 if wins else -1), is_in_isr=True, is_leader=leads),
-        e.Leads(2, 9, has_records=True, is_tiered=True),
+        e.Leads(1, 2, 9, has_records=True, is_tiered=True),
     ):
         replica.take(event)
     assert (replica.state.store_wait, replica.takes_writes) == (wait, wait is StoreWait.NONE)
@@ -148,12 +181,12 @@ def test_only_following_a_leader_ends_the_wait_of_a_log_that_was_lost(leads, win
 
 def test_a_leader_that_is_elected_again_without_having_stepped_down_goes_on_serving():
     """It was told to follow a broker that it did not know to be alive. No store would end a wait that began now."""
-    leading = (e.Told(1, GUARDED, True, True), e.Leads(1, 9), e.DamageFound())
-    assert may_serve(after(*leading, e.Told(2, GUARDED, False), e.Told(3, GUARDED, True, True), e.Leads(3, 9)))
+    leading = (e.Told(1, GUARDED, True, True), e.Leads(1, 1, 9), e.DamageFound())
+    assert may_serve(after(*leading, e.Told(2, GUARDED, False), e.Told(3, GUARDED, True, True), e.Leads(1, 3, 9)))
 
 
 @pytest.mark.parametrize("history", History)
 def test_a_log_that_stays_out_of_the_isr_neither_serves_nor_leads_unless_it_is_chosen(history):
-    started = after(e.Started(Doubt.NONE, history), e.Told(EPOCH, GUARDED, True), e.Follows())
+    started = after(e.Started(Doubt.NONE, history), e.Told(EPOCH, GUARDED, True), e.Follows(2, EPOCH))
     assert (started.history, may_serve(started), may_lead(started)) == (history, *[not history.stays_out] * 2)
-    assert transition(started, e.Leads(EPOCH + 1, 9)).history is History.OWN
+    assert transition(started, e.Leads(1, EPOCH + 1, 9)).history is History.OWN

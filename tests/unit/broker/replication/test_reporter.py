@@ -3,12 +3,13 @@
 import threading
 from types import SimpleNamespace
 
+from odradek.broker.replication._availability import may_fetch
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._health.stalls import StalledReplicas
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.machine import Replica
-from odradek.broker.replication._replica.state import GUARDED, may_fetch
-from odradek.log._directory import State
+from odradek.broker.replication._replica.state import GUARDED
+from odradek.log._directory.admission import State
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Reports, carried
 from tests.unit.broker.harness import LeadingBroker
@@ -20,9 +21,9 @@ class Follower:
     topic_partition, log, is_leader, lock = TP, None, False, threading.RLock()
 
     def __init__(self):
-        self.replica = Replica()
+        self.replica = Replica(TP)
         self.replica.take(events.Told(3, GUARDED, is_in_isr=True))
-        self.replica.take(events.Follows())
+        self.replica.take(events.Follows(2, 3))
 
 
 class Site:
@@ -113,4 +114,15 @@ def test_a_replica_that_is_created_during_a_stall_does_not_fetch_to_join_the_isr
     broker = LeadingBroker(tmp_path)
     broker.manager.disks[broker.directory].state = State(is_stalled=True)
     broker.obey(2, [2], 1)
-    assert not may_fetch(broker.partition.replica.state)
+    assert not may_fetch(broker.partition, broker.partition.log)
+
+
+def test_a_stalled_replica_fetches_only_while_it_is_in_the_isr_and_a_failed_one_never(tmp_path):
+    broker = LeadingBroker(tmp_path)
+    broker.obey(2, [2, 1], 1)
+    partition, directory = broker.partition, broker.manager.disks[broker.directory]
+    for is_in_isr, stalled in ((True, True), (False, False)):
+        partition.replica.take(events.IsrChanged(1, is_in_isr))
+        for state, fetches in ((State(is_stalled=True), stalled), (State(), True), (State(has_failed=True), False)):
+            directory.state = state
+            assert may_fetch(partition, partition.log) is fetches

@@ -160,7 +160,7 @@ def cold_partition(backlog, queued, monkeypatch):
         info = backlog.log.read(wanted.fetch_offset, size, min_one_message=is_first, may_wait=not rest[-1])
         if info is MUST_WAIT:
             if not queued:
-                return ColdRead(SimpleNamespace(read=queued.append))
+                return ColdRead(SimpleNamespace(submit=lambda lane, work: queued.append(work)))
             info = backlog.log.read(wanted.fetch_offset, size, min_one_message=is_first)
         found = LogReadResult(ErrorCode.NONE)
         found.records, found.size = info.records, len(info.records)
@@ -197,7 +197,7 @@ def test_a_fetch_that_returns_late_has_its_records_prepared_again(tmp_path, monk
 
     def read_records(_partition, _params, wanted, size, is_first, *rest):
         if rest[-1] and not queued:
-            return ColdRead(SimpleNamespace(read=queued.append))
+            return ColdRead(SimpleNamespace(submit=lambda lane, work: queued.append(work)))
         found = LogReadResult(ErrorCode.NONE)
         found.records = backlog.log.read(wanted.fetch_offset, size, min_one_message=is_first).records
         found.size = found.records.size

@@ -11,7 +11,7 @@ from odradek.broker._tiering.partition_jobs import BRIEF_WAIT_MS, FirstLooks, Pa
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.state import StoreWait
 from odradek.broker.replication.partition import Partition
-from odradek.log._directory import State
+from odradek.log._directory.admission import State
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.worker import Workers
@@ -47,8 +47,8 @@ class Broker:
         """Of a follower, or of a new leader that waits so long for the store."""
         log = self.replica.log
         partition = Partition(log.topic_partition, SimpleNamespace(broker_id=0, clock=self.clock))
-        partition.log, partition.leader_id, partition.leader_epoch = log, 1 if wait is None else 0, 1
-        partition.replica.take(events.Follows() if wait is None else events.Leads(1, log.log_end_offset))
+        partition.log = log
+        partition.replica.take(events.Follows(1, 1) if wait is None else events.Leads(0, 1, log.log_end_offset))
         partition.replica.take(events.StoreCompared(wait))
         jobs = PartitionJobs(partition, self.shared)
         jobs.update()

@@ -53,5 +53,5 @@ def crash(manager: LogManager) -> None:
     """The process is gone: its files are closed and its locks dropped."""
     for log in manager.all_logs():
         log.close_handles()
-    for log_dir in manager._live.values():
+    for log_dir in manager._locked():
         log_dir.unlock(remove=False)

@@ -121,7 +121,7 @@ def stop_and_start(broker):
 
 def kill_and_start(broker):
     """No recovery point has been stored, so every segment is recovered."""
-    for log_dir in broker.manager._live.values():
+    for log_dir in broker.manager._locked():
         log_dir.unlock()
     broker.start()
     broker.scrub()

@@ -85,7 +85,7 @@ class Broker:
     def crash(self) -> None:
         for log in self.log_manager.all_logs():
             log.close_handles()
-        for log_dir in self.log_manager._live.values():
+        for log_dir in self.log_manager._locked():
             log_dir.unlock(remove=False)
 
 

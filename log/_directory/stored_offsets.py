@@ -6,11 +6,11 @@ to the next log of its name, makes a recovery trust or drop the wrong records.
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Iterable, Mapping
 
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._traced_lock import TracedLock
 
 
 class StoredOffsets:
@@ -20,7 +20,7 @@ class StoredOffsets:
         self.file = file
         self.offsets: Mapping[TopicPartition, int] = {}
         """Lock-free: replaced as a whole."""
-        self._lock = threading.Lock()
+        self._lock = TracedLock()
 
     def load(self) -> Mapping[TopicPartition, int]:
         with self._lock:

@@ -1,0 +1,120 @@
+"""The state of a log directory, and which uses of the directory it admits.
+
+| A directory is | while |
+|---|---|
+| slow | any call on it has lasted `SLOW_MS` |
+| blocked | a slow call has stopped an event loop or a handler pool |
+| stalled | a client or a follower has waited the configured timeout for a call |
+| late | work that a caller has stopped waiting for, such as a change of role, is unfinished |
+| failed | the broker has not restarted since an I/O error |
+
+So slow background work and a slow read of old records change nothing for producers and other consumers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+CHECK_MS: Final = 100
+SLOW_MS: Final = 200
+HUNG_MS: Final = 1_000
+"""From this age on, a call does not keep a request from the partitions of other directories."""
+READERS: Final = 16
+MAX_LATE_KEYS: Final = 100_000
+"""How many partitions the late changes of one directory may name together."""
+
+
+class State(NamedTuple):
+    slow_ms: int = 0
+    """The age of the oldest slow call."""
+    slowest: str = ""
+    """A description of the slow call that somebody has waited for longest, or else of the oldest."""
+    waited_ms: int = 0
+    """The longest time that a client or a follower has waited for one of the slow calls."""
+    hung_reads: int = 0
+    """The number of reads that somebody has waited `HUNG_MS` for."""
+    is_blocked: bool = False
+    is_stalled: bool = False
+    late_work: int = 0
+    """The number of late pieces of work."""
+    late_keys: int = 0
+    """The number of partitions that the late work names, with repetitions."""
+    has_failed: bool = False
+    """This is the only record of the directory's failure."""
+
+
+HEALTHY: Final = State()
+
+
+class Use(Enum):
+    APPEND = auto()
+    READ = auto()
+    """A request takes the locks of a partition, and reads at most what the page cache has."""
+    COLD_READ = auto()
+    """A request needs one of the directory's reader threads."""
+    FOLLOW = auto()
+    """A replica fetches from its leader, or a leader proposes an ISR."""
+    BACKGROUND = auto()
+    CHANGE = auto()
+    """The broker creates, moves or deletes a replica, or changes its role."""
+
+
+class Admission(Enum):
+    GO = auto()
+    WAIT = auto()
+    """The work would be delayed. The caller keeps its thread away from it, unless the work is worth the delay."""
+    REFUSE = auto()
+
+
+GO, WAIT, REFUSE = Admission
+
+
+def _keeps_requests_away(state: State, is_late: bool) -> bool:
+    return state.is_blocked or is_late or (state.has_failed and state.late_work > 0)
+
+
+def _append(state: State, is_late: bool) -> Admission:
+    if not _keeps_requests_away(state, is_late):
+        return GO
+    return REFUSE if state.is_stalled or state.has_failed else WAIT
+
+
+def _read(state: State, is_late: bool) -> Admission:
+    """A late partition may have another leader by now, so its reader must look elsewhere."""
+    if not _keeps_requests_away(state, is_late):
+        return GO
+    return REFUSE if is_late or state.has_failed else WAIT
+
+
+def _cold_read(state: State, _: bool) -> Admission:
+    return REFUSE if state.hung_reads >= READERS else WAIT if state.hung_reads else GO
+
+
+def _follow(state: State, _: bool) -> Admission:
+    return REFUSE if state.has_failed else WAIT if state.is_stalled else GO
+
+
+def _background(state: State, _: bool) -> Admission:
+    if state.is_blocked or state.is_stalled or state.late_work or state.has_failed:
+        return REFUSE
+    return WAIT if state.slow_ms else GO
+
+
+def _change(state: State, _: bool) -> Admission:
+    """A failed directory admits a change, which then gets the storage error that its sender must see."""
+    if state.late_keys >= MAX_LATE_KEYS:
+        return REFUSE
+    return WAIT if state.is_blocked or state.is_stalled or state.late_work else GO
+
+
+RULES: Final[dict[Use, Callable[[State, bool], Admission]]] = {
+    Use.APPEND: _append,
+    Use.READ: _read,
+    Use.COLD_READ: _cold_read,
+    Use.FOLLOW: _follow,
+    Use.BACKGROUND: _background,
+    Use.CHANGE: _change,
+}
+"""Each rule takes the directory's state, and whether late work names the partition in question."""
