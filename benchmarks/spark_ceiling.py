@@ -20,8 +20,8 @@ class Ceiling(DataSource):
         return "ceiling"
 
     def schema(self) -> StructType:
-        from odradek.spark_jobs.options import ALL_COLUMNS
-        from odradek.spark_jobs.tasks import spark_schema
+        from odradek.spark_jobs._reading.tasks import spark_schema
+        from odradek.spark_jobs._settings.options import ALL_COLUMNS
 
         return spark_schema(ALL_COLUMNS)
 
@@ -45,8 +45,8 @@ class CeilingReader(DataSourceReader):
         import numpy as np
         import pyarrow as pa
 
+        from odradek.spark_jobs._settings.options import ALL_COLUMNS
         from odradek.spark_jobs.decode.columns import arrow_schema, constant, timestamps
-        from odradek.spark_jobs.options import ALL_COLUMNS
         from odradek.spark_jobs.worker import task
 
         rows = self._rows // TASKS

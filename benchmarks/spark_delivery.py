@@ -23,10 +23,10 @@ import pyarrow as pa
 
 from odradek.dev.processes import free_ports
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.spark_jobs import effectively_once as once
-from odradek.spark_jobs.effectively_once import Place
-from odradek.spark_jobs.sink import write_batches, write_once
-from odradek.spark_jobs.write_options import WriteOptions
+from odradek.spark_jobs._settings.write_options import WriteOptions
+from odradek.spark_jobs._writing import effectively_once as once
+from odradek.spark_jobs._writing.effectively_once import Place
+from odradek.spark_jobs._writing.sink import write_batches, write_once
 from tests.support.cluster import CLOCK, Kind, running_cluster
 from tests.support.zookeeper_servers import zookeeper_server
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import ClientSecurity
-from odradek.spark_jobs.connection import ClientSettings, _resolved_security
+from odradek.spark_jobs._settings.connection import ClientSettings, _resolved_security
 from odradek.timer.clock import Clock, SystemClock
 
 MAX_CLIENTS = 8

@@ -16,9 +16,9 @@ from odradek.network.client.cluster_metadata import BrokerAddress, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.spark_jobs._kept_clients import clients
-from odradek.spark_jobs.connection import ClientSettings, required_bootstrap
-from odradek.spark_jobs.group_offsets import COMMIT_TIMEOUT_MS, GroupCommits, committed_offsets
-from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
+from odradek.spark_jobs._offsets.group_offsets import COMMIT_TIMEOUT_MS, GroupCommits, committed_offsets
+from odradek.spark_jobs._settings.connection import ClientSettings, required_bootstrap
+from odradek.spark_jobs._settings.options import EARLIEST, LATEST, Partition, ReadOptions
 from odradek.timer.clock import Clock, SystemClock, pause
 
 # How long offsets are asked for while partitions change their leader, by default.

@@ -11,7 +11,8 @@ if __name__ == "__main__":
 
     for name in ("worker", "sql.worker.plan_data_source_read", "sql.worker.write_into_data_source"):
         importlib.import_module(f"pyspark.{name}")
-    for name in ("source", "stream", "batch", "fetcher", "decode.decoder", "sink", "schemas.apply"):
+    reading = ("source", "_reading.stream", "_reading.batch", "fetcher", "decode.decoder")
+    for name in (*reading, "_writing.sink", "schemas.apply"):
         importlib.import_module(f"odradek.spark_jobs.{name}")
     importlib.import_module("pandas")  # Arrow imports it for the first array that is built from Python values
     gc.freeze()  # a collection in a worker would copy every page

@@ -15,9 +15,9 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.fetch import PartitionData
+from odradek.spark_jobs._offsets.planning import Range
+from odradek.spark_jobs._settings.options import EARLIEST, LATEST, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
-from odradek.spark_jobs.options import EARLIEST, LATEST, ReadOptions
-from odradek.spark_jobs.planning import Range
 from odradek.timer.clock import Clock, pause
 
 logger = logging.getLogger("spark_jobs.fetcher")

@@ -14,16 +14,17 @@ from odradek.schemas.registry import open_registry
 from odradek.spark_jobs._driver.batches import with_defaults
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Files
-from odradek.spark_jobs._packing import unpacked
+from odradek.spark_jobs._offsets.position import INITIAL, Position
+from odradek.spark_jobs._offsets.resolve import earliest
+from odradek.spark_jobs._reading.packing import unpacked
+from odradek.spark_jobs._reading.stream import StreamPlanner
+from odradek.spark_jobs._reading.tasks import tasks
+from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.compat import ReadAllAvailable
 from odradek.spark_jobs.jobs.table import checkpoint_name
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import ReadOptions
-from odradek.spark_jobs.position import INITIAL, Position
-from odradek.spark_jobs.resolve import earliest
 from odradek.spark_jobs.schemas.apply import _is_decimal
-from odradek.spark_jobs.stream import StreamPlanner
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._contract import check_values
 from odradek.spark_jobs.tables._layout import layout_of, split_columns
@@ -34,7 +35,6 @@ from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryVa
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.jars import DELTA, ICEBERG
 from odradek.spark_jobs.tables.sql import SUBSTITUTION, _configured, quoted
-from odradek.spark_jobs.tasks import tasks
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 

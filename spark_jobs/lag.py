@@ -15,8 +15,8 @@ from typing import Any
 
 from pyspark.sql.streaming.listener import StreamingQueryListener
 
-from odradek.spark_jobs.options import Partition
-from odradek.spark_jobs.planning import GROUP_REPORT, OffsetJson, Offsets, from_json, to_json
+from odradek.spark_jobs._offsets.planning import GROUP_REPORT, OffsetJson, Offsets, from_json, to_json
+from odradek.spark_jobs._settings.options import Partition
 
 logger = logging.getLogger("spark_jobs.lag")
 

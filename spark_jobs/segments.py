@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING
 from pyspark.sql.datasource import DataSource, DataSourceReader, InputPartition
 from pyspark.sql.types import StructType
 
+from odradek.spark_jobs._reading.pushdown import FilteredReader
+from odradek.spark_jobs._reading.row_filter import RowFilter
+from odradek.spark_jobs._reading.tasks import spark_schema
+from odradek.spark_jobs._settings.options import Subscription, flag, positive, read_columns, subscription
 from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read
-from odradek.spark_jobs.options import Subscription, flag, positive, read_columns, subscription
-from odradek.spark_jobs.pushdown import FilteredReader
-from odradek.spark_jobs.row_filter import RowFilter
-from odradek.spark_jobs.tasks import spark_schema
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from odradek.spark_jobs.segment_files import Piece
+    from odradek.spark_jobs._reading.segment_files import Piece
 
 FORMAT = "odradek-segments"
 PIECE_BYTES = 64 * 1024 * 1024
@@ -105,7 +105,7 @@ class SegmentsReader(FilteredReader):
             self._enable_pushdown()
 
     def partitions(self) -> Sequence[InputPartition]:
-        from odradek.spark_jobs.segment_files import one_each, partition_directories, plan_partition
+        from odradek.spark_jobs._reading.segment_files import one_each, partition_directories, plan_partition
 
         options = self._options
         found = one_each(partition_directories(options.paths))
@@ -121,7 +121,7 @@ class SegmentsReader(FilteredReader):
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         if not isinstance(partition, PiecePartition):  # Spark makes one of its own where there is nothing to read
             return iter(())
-        from odradek.spark_jobs.segment_files import read_piece
+        from odradek.spark_jobs._reading.segment_files import read_piece
 
         options = self._options
         batches = read_piece(

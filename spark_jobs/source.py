@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any
 from pyspark.sql.types import StructType
 
 from odradek.spark_jobs._garbage import freeze_imports
+from odradek.spark_jobs._reading.tasks import spark_schema
+from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, register_source, require_pushdown
 from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read, check_names, ignored_options
-from odradek.spark_jobs.options import ReadOptions
-from odradek.spark_jobs.tasks import spark_schema
 
 if TYPE_CHECKING:
     from pyspark.sql import SparkSession
@@ -52,25 +52,25 @@ class OdradekDataSource(DataSource):
         return spark_schema(ReadOptions.parse(options, streaming=False).columns)
 
     def reader(self, schema: StructType) -> DataSourceReader:
-        from odradek.spark_jobs.batch import OdradekReader
+        from odradek.spark_jobs._reading.batch import OdradekReader
 
         _check_read(self.options, FORMAT)
         return OdradekReader(dict(self.options))
 
     def streamReader(self, schema: StructType) -> Any:
-        from odradek.spark_jobs.stream import OdradekStreamReader
+        from odradek.spark_jobs._reading.stream import OdradekStreamReader
 
         _check_read(self.options, FORMAT)
         return OdradekStreamReader(dict(self.options))
 
     def writer(self, schema: StructType, overwrite: bool) -> Any:
-        from odradek.spark_jobs.sink import OdradekWriter
+        from odradek.spark_jobs._writing.sink import OdradekWriter
 
         _warn_of_ignored(self.options, "W")
         return OdradekWriter(dict(self.options), schema, overwrite)
 
     def streamWriter(self, schema: StructType, overwrite: bool) -> Any:
-        from odradek.spark_jobs.sink import OdradekStreamWriter
+        from odradek.spark_jobs._writing.sink import OdradekStreamWriter
 
         _warn_of_ignored(self.options, "W")
         return OdradekStreamWriter(dict(self.options), schema)
@@ -92,9 +92,9 @@ def register(spark: SparkSession, *, pushdown: bool = False) -> None:
 
     ``pushdown`` also turns Spark's filter pushdown on, for the reads that set the option ``odradek.single.query``.
     """
+    from odradek.spark_jobs._pyspark.save_mode import append_by_default
     from odradek.spark_jobs._pyspark.threads import write_from_any_thread
-    from odradek.spark_jobs._update_mode import explain_update_mode
-    from odradek.spark_jobs.save_mode import append_by_default
+    from odradek.spark_jobs._pyspark.update_mode import explain_update_mode
     from odradek.spark_jobs.segments import SegmentsDataSource
 
     append_by_default(FORMAT)

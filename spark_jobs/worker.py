@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from pyspark import TaskContext
 
 from odradek.network.allocator import keep_freed_memory
-from odradek.spark_jobs import _warmup
 from odradek.spark_jobs._garbage import freeze_imports
+from odradek.spark_jobs._loops import warmup
 
 _state = {"memory": False}
 
@@ -23,7 +23,7 @@ def task() -> Iterator[None]:
     if not _state["memory"]:
         _state["memory"] = True
         keep_freed_memory()
-        _warmup.allowance.rows = 0 if TaskContext.get() is None else _warmup.ROWS
+        warmup.allowance.rows = 0 if TaskContext.get() is None else warmup.ROWS
     try:
         yield
     finally:

@@ -15,9 +15,9 @@ import click
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.isolation import committed_by_default
 from odradek.spark_jobs._driver.session import Files, _set_log_level, is_connect, say
+from odradek.spark_jobs._settings.options import LATEST, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata, DataLossError, SubscriptionError
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
 from odradek.timer.clock import SystemClock, pause
 from odradek.timer.plurals import counted
 

@@ -6,8 +6,8 @@ import json
 import uuid
 
 from odradek.spark_jobs._driver.session import Files
-from odradek.spark_jobs.options import Partition
-from odradek.spark_jobs.position import Position
+from odradek.spark_jobs._offsets.position import Position
+from odradek.spark_jobs._settings.options import Partition
 
 
 class Checkpoint:

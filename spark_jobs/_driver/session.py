@@ -20,7 +20,7 @@ from odradek.network.client.librdkafka_keys import parse_client_file, with_java_
 from odradek.network.text_files import read_text
 from odradek.spark_jobs._driver import RUNNING_CLUSTER, require_spark
 from odradek.spark_jobs._driver.connect_files import ConnectFiles
-from odradek.spark_jobs.connection import BOOTSTRAP, SECURITY_KEYS
+from odradek.spark_jobs._settings.connection import BOOTSTRAP, SECURITY_KEYS
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.package import python_with_folder
 

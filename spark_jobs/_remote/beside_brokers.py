@@ -10,11 +10,11 @@ from odradek.log._remote.manifest_format import load
 from odradek.log._remote.opening import SETTING
 from odradek.log._remote.reader import Reader
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.spark_jobs._offsets.planning import Range
 from odradek.spark_jobs._remote.record_sets import Uploaded
+from odradek.spark_jobs._settings.options import EARLIEST, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import EARLIEST, Partition, ReadOptions
-from odradek.spark_jobs.planning import Range
 
 _LAST_UPLOADED = -5
 """The timestamp for it in ListOffsets."""

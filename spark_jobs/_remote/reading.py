@@ -5,14 +5,14 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterable, Iterator
 
+from odradek.spark_jobs._offsets.planning import Range
 from odradek.spark_jobs._remote.beside_brokers import BesideBrokers
 from odradek.spark_jobs._remote.record_sets import Uploads, record_sets
 from odradek.spark_jobs._remote.splitting import split_by_size
 from odradek.spark_jobs._remote.without_brokers import WithoutBrokers
+from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.fetcher import NextOffset, RecordSet
-from odradek.spark_jobs.options import ReadOptions
-from odradek.spark_jobs.planning import Range
 
 
 def split_uploaded(

@@ -12,8 +12,8 @@ from odradek.log._remote.layout import Place
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import Damaged, NotFound
+from odradek.spark_jobs._offsets.planning import Range
 from odradek.spark_jobs.fetcher import NextOffset, RecordSet
-from odradek.spark_jobs.planning import Range
 
 
 class Uploaded(NamedTuple):

@@ -6,7 +6,7 @@ import math
 from itertools import pairwise
 
 from odradek.log._remote.manifest import Manifest
-from odradek.spark_jobs.planning import Range
+from odradek.spark_jobs._offsets.planning import Range
 
 MAX_TASKS = 10_000
 """For one partition."""

@@ -11,12 +11,12 @@ from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import NotFound, is_name
+from odradek.spark_jobs._offsets.planning import Range
 from odradek.spark_jobs._remote.record_sets import Uploaded
-from odradek.spark_jobs._remote.settings import CLUSTER_ID, TOPIC_IDS
+from odradek.spark_jobs._settings.options import EARLIEST, Partition, ReadOptions
+from odradek.spark_jobs._settings.store import CLUSTER_ID, TOPIC_IDS
 from odradek.spark_jobs.cluster import SubscriptionError
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import EARLIEST, Partition, ReadOptions
-from odradek.spark_jobs.planning import Range
 
 _CACHED_MANIFESTS = 16
 _SEARCH_ATTEMPTS = 3

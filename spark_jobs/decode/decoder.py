@@ -21,8 +21,8 @@ from odradek.log.records.compression import GrowingRoom, decompress_into
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
 from odradek.log.records.visibility import is_hidden
+from odradek.spark_jobs._loops.compiled import new_buffer
 from odradek.spark_jobs._timestamps import with_header
-from odradek.spark_jobs.compiled import new_buffer
 from odradek.spark_jobs.decode import columns as col
 from odradek.spark_jobs.decode import walk
 from odradek.spark_jobs.decode.columns import _integers

@@ -14,8 +14,8 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from odradek.spark_jobs._warmup import compiled_when_warm
-from odradek.spark_jobs.compiled import COMPILED, as_buffer, compiled
+from odradek.spark_jobs._loops.compiled import COMPILED, as_buffer, compiled
+from odradek.spark_jobs._loops.warmup import compiled_when_warm
 
 __all__ = ["COMPILED", "as_buffer", "copy_values", "scan_batches", "total_bytes", "walk_records"]
 

@@ -13,7 +13,7 @@ import pyarrow as pa
 from odradek.client._outgoing import Batch as Batch
 from odradek.client._outgoing import packed
 from odradek.log.records.compression import Codec
-from odradek.spark_jobs.compiled import as_buffer, new_buffer
+from odradek.spark_jobs._loops.compiled import as_buffer, new_buffer
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.records import Int64s
 

@@ -10,8 +10,8 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from odradek.spark_jobs._warmup import compiled_when_warm
-from odradek.spark_jobs.compiled import compiled
+from odradek.spark_jobs._loops.compiled import compiled
+from odradek.spark_jobs._loops.warmup import compiled_when_warm
 
 Int64s = npt.NDArray[np.int64]
 

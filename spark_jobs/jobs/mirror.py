@@ -32,14 +32,14 @@ from odradek.spark_jobs._driver.session import (
     spark_options,
     topic_options,
 )
+from odradek.spark_jobs._settings.connection import BOOTSTRAP, connection_options, open_cluster
+from odradek.spark_jobs._settings.options import EARLIEST, LATEST, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
-from odradek.spark_jobs.connection import BOOTSTRAP, connection_options, open_cluster
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.mirror.groups import bring_group, groups_of
 from odradek.spark_jobs.mirror.tails import record_ends, tail_expression
 from odradek.spark_jobs.mirror.topics import BROKERS_DEFAULT, bring_topics
 from odradek.spark_jobs.mirror.translation import Stretch, extended, from_json, to_json
-from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
 from odradek.timer import plurals
 
 CHECKPOINT = "checkpoint"

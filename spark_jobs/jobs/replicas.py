@@ -21,7 +21,7 @@ from odradek.log.files.names import parse_dir_name
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.batch_reader import read_batches
 from odradek.log.records.record import iter_records
-from odradek.spark_jobs.segment_files import log_start_offset, segments_of
+from odradek.spark_jobs._reading.segment_files import log_start_offset, segments_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,13 +16,13 @@ import click
 from odradek.spark_jobs._driver.batches import reported_errors
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Launch, kafka_options, say, spark_options
+from odradek.spark_jobs._settings.connection import connection_options
+from odradek.spark_jobs._settings.options import LATEST, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
-from odradek.spark_jobs.connection import connection_options
 from odradek.spark_jobs.jobs.archive import CHECKPOINT, STATE, format_option, open_archive, with_settings
 from odradek.spark_jobs.jobs.archive_origins import MIXED
 from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
 from odradek.spark_jobs.jobs.target_topics import ensure_topics
-from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
 from odradek.timer.plurals import counted
 
 # Where the number and the checksum of a group of records stand: by target topic, and partition where it is kept.

@@ -17,7 +17,7 @@ import pyarrow.compute as pc
 from pyspark.sql.datasource import DataSource, DataSourceReader, InputPartition
 from pyspark.sql.types import BinaryType, IntegerType, LongType, StringType, StructField, StructType
 
-from odradek.spark_jobs.batch import OdradekReader
+from odradek.spark_jobs._reading.batch import OdradekReader
 
 FORMAT = "odradek-summary"
 COLUMNS = "key,value,offset,timestamp"

@@ -17,16 +17,16 @@ from odradek.network.text_files import read_text
 from odradek.spark_jobs._driver.batches import reported_errors, with_defaults
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
-from odradek.spark_jobs.connection import BOOTSTRAP, connection_options
+from odradek.spark_jobs._settings.connection import BOOTSTRAP, connection_options
+from odradek.spark_jobs._settings.options import ALL_COLUMNS, ReadOptions
+from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs.jobs import DEV_REGISTRY
 from odradek.spark_jobs.jobs._key_options import KeyOptions, key_options
 from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
 from odradek.spark_jobs.jobs.sizing import _fit_batches, open_for_topics
 from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
-from odradek.spark_jobs.options import ALL_COLUMNS, ReadOptions
 from odradek.spark_jobs.tables._collisions import reported_collisions
 from odradek.spark_jobs.tables.jars import DELTA, ICEBERG, with_jars
-from odradek.spark_jobs.write_options import WriteOptions
 
 if TYPE_CHECKING:
     from odradek.spark_jobs.tables._settings import Settings

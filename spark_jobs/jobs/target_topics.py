@@ -11,7 +11,7 @@ from odradek.client._topics import create_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs._driver.session import say
-from odradek.spark_jobs.connection import open_cluster
+from odradek.spark_jobs._settings.connection import open_cluster
 from odradek.timer.plurals import counted
 
 _TIMEOUT_MS = 60_000

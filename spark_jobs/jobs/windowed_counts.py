@@ -14,9 +14,9 @@ from odradek.spark_jobs._driver.batches import await_open_transactions
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.isolation import committed_by_default
 from odradek.spark_jobs._driver.session import Files, Launch, kafka_options, say, spark_options
-from odradek.spark_jobs.connection import connection_options
+from odradek.spark_jobs._settings.connection import connection_options
+from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.jobs.sizing import open_for_topics
-from odradek.spark_jobs.options import ReadOptions
 
 
 def counts(

@@ -12,8 +12,8 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.spark_jobs._settings.options import Partition
 from odradek.spark_jobs.mirror.translation import Stretch, translated
-from odradek.spark_jobs.options import Partition
 
 _WITHOUT_OFFSETS = ("connect", "share")  # the protocol types of Kafka Connect's workers and of share groups
 _IN_USE = frozenset(

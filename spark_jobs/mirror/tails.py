@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
-from odradek.spark_jobs.options import Partition
+from odradek.spark_jobs._settings.options import Partition
 
 BLOCK = 32
 """The tail of a partition is its last two blocks of this many offsets."""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from pyspark.sql import DataFrame, Observation
 
-    from odradek.spark_jobs.write_options import WriteOptions
+    from odradek.spark_jobs._settings.write_options import WriteOptions
 
 METRICS = "from_schema_registry"
 _WRITE_METRICS = "to_schema_registry"
@@ -133,7 +133,7 @@ def to_schema_registry(
 
     from odradek.schemas.registry import open_registry
     from odradek.spark_jobs._pyspark.threads import write_from_any_thread
-    from odradek.spark_jobs._update_mode import explain_update_mode
+    from odradek.spark_jobs._pyspark.update_mode import explain_update_mode
     from odradek.spark_jobs.schemas._encoding.choice import Choice, column_type
     from odradek.spark_jobs.schemas._encoding.headers import without_schema_header
     from odradek.spark_jobs.schemas._encoding.work import Encode
@@ -152,8 +152,8 @@ def to_schema_registry(
 
 
 def _letter_options(mode: str, dead_letter: Mapping[str, str] | None) -> WriteOptions | None:
+    from odradek.spark_jobs._settings.write_options import WriteOptions
     from odradek.spark_jobs.schemas.apply import DEAD_LETTER, MODES
-    from odradek.spark_jobs.write_options import WriteOptions
 
     if mode not in MODES:
         raise ValueError(f"mode is {mode!r}; expected one of {', '.join(MODES)}")

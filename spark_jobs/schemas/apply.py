@@ -16,7 +16,9 @@ import pyarrow.compute as pc
 from odradek.schemas._identity import HEADER_NAMES, invalid_header
 from odradek.schemas._lookups import for_one_batch
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema, UnknownSchemaError
-from odradek.spark_jobs._warmup import allowance
+from odradek.spark_jobs._loops.warmup import allowance
+from odradek.spark_jobs._settings.write_options import WriteOptions
+from odradek.spark_jobs._writing.sink import write_batches
 from odradek.spark_jobs.decode.walk import Int64s
 from odradek.spark_jobs.schemas._carried import check_carried
 from odradek.spark_jobs.schemas._columnar.arrays import valid_of
@@ -28,9 +30,7 @@ from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, Re
 from odradek.spark_jobs.schemas.framing import _frames
 from odradek.spark_jobs.schemas.json_schema import JsonDecoder
 from odradek.spark_jobs.schemas.protobuf import ProtobufDecoder
-from odradek.spark_jobs.sink import write_batches
 from odradek.spark_jobs.worker import task
-from odradek.spark_jobs.write_options import WriteOptions
 
 ERROR = "_error"
 FAIL, NULL, DEAD_LETTER = "fail", "null", "dead-letter"

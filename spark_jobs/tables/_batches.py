@@ -18,10 +18,10 @@ from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs._driver.batches import await_open_transactions, say_counts
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import is_connect
+from odradek.spark_jobs._offsets.position import INITIAL, Position
+from odradek.spark_jobs._reading.stream import StreamPlanner
+from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata, SubscriptionError
-from odradek.spark_jobs.options import ReadOptions
-from odradek.spark_jobs.position import INITIAL, Position
-from odradek.spark_jobs.stream import StreamPlanner
 from odradek.spark_jobs.tables._progress import read_ranges
 from odradek.spark_jobs.tables.writer import BatchWriter
 from odradek.timer.clock import SystemClock, pause

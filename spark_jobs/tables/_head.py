@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from odradek.spark_jobs.position import Position
+from odradek.spark_jobs._offsets.position import Position
 
 _OFFSETS, _STATE, _AFTER, _ATTEMPT = "odradek.offsets", "odradek.state", "odradek.after", "odradek.attempt"
 _FIRST_PAGE, _PAGE_GROWTH = 16, 16

@@ -21,20 +21,20 @@ from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_conf
 from odradek.client.transaction import TransactionError
 from odradek.log.records.compression import Codec
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.spark_jobs import effectively_once as once
 from odradek.spark_jobs._driver.batches import await_open_transactions
 from odradek.spark_jobs._driver.session import say
+from odradek.spark_jobs._offsets.position import Position
+from odradek.spark_jobs._settings.connection import connection_options
+from odradek.spark_jobs._settings.options import ReadOptions
+from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs._timestamps import milliseconds_sql
+from odradek.spark_jobs._writing import effectively_once as once
+from odradek.spark_jobs._writing.producer import ProduceError
+from odradek.spark_jobs._writing.sink import write_once
 from odradek.spark_jobs.cluster import ClusterMetadata
-from odradek.spark_jobs.connection import connection_options
-from odradek.spark_jobs.options import ReadOptions
-from odradek.spark_jobs.position import Position
-from odradek.spark_jobs.producer import ProduceError
 from odradek.spark_jobs.schemas.apply import ERROR
-from odradek.spark_jobs.sink import write_once
 from odradek.spark_jobs.tables._progress import log_edges, read_ranges, retained
 from odradek.spark_jobs.worker import task
-from odradek.spark_jobs.write_options import WriteOptions
 from odradek.timer.clock import SystemClock, pause
 
 REASON_CHARACTERS = 1000

@@ -16,14 +16,14 @@ from typing import TYPE_CHECKING, Any
 import click
 from pyspark.sql import functions as f
 
+from odradek.spark_jobs._offsets.planning import Range
+from odradek.spark_jobs._offsets.position import Position
+from odradek.spark_jobs._offsets.resolve import earliest, latest
+from odradek.spark_jobs._reading.tasks import read_range, spark_schema, tasks
+from odradek.spark_jobs._settings.options import Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
-from odradek.spark_jobs.options import Partition, ReadOptions
-from odradek.spark_jobs.planning import Range
-from odradek.spark_jobs.position import Position
-from odradek.spark_jobs.resolve import earliest, latest
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables.formats import Table, _sound
-from odradek.spark_jobs.tasks import read_range, spark_schema, tasks
 
 if TYPE_CHECKING:
     from odradek.spark_jobs.tables._head import Head

@@ -22,8 +22,9 @@ from pyspark.sql import types as t
 
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry import PROTOBUF, Registry, RegistryError, Schema, UnknownSchemaError
+from odradek.spark_jobs._reading.tasks import read_range
+from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.compat import _arrow_type
-from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.schemas.apply import NULL, Decode, _with_headers, spark_type
 from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, UnsupportedSchemaError
 from odradek.spark_jobs.schemas.framing import _frames
@@ -33,7 +34,6 @@ from odradek.spark_jobs.tables._partitioning import refusal
 from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown, placed
 from odradek.spark_jobs.tables.decoding import _FILE_SCHEMA_ID, JsonValues, RawValues, RegistryValues, _type_name
 from odradek.spark_jobs.tables.formats import Table
-from odradek.spark_jobs.tasks import read_range
 
 Decoding = RawValues | JsonValues | RegistryValues
 _RECORDS_PER_TASK = 10_000

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import is_connect
-from odradek.spark_jobs.position import Position
+from odradek.spark_jobs._offsets.position import Position
 from odradek.spark_jobs.tables._head import Head, delta_head
 from odradek.spark_jobs.tables._progress import NOWHERE, Note, is_ahead
 from odradek.spark_jobs.tables.formats import DeltaTable, IcebergTable, Table

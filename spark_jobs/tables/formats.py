@@ -16,7 +16,7 @@ from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.spark_jobs._driver.session import Files, class_is_there, is_connect
-from odradek.spark_jobs.position import Position
+from odradek.spark_jobs._offsets.position import Position
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._compaction import MIN_FILES, size_limit
 from odradek.spark_jobs.tables._head import LOST, Head, delta_head, iceberg_head, marker

@@ -11,8 +11,8 @@ from pyspark.sql import functions as f
 
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Files, say
-from odradek.spark_jobs.options import ReadOptions
-from odradek.spark_jobs.position import Position
+from odradek.spark_jobs._offsets.position import Position
+from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._batch import RECORD, Batch, decode_batch

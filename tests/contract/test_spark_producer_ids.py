@@ -8,9 +8,9 @@ import pytest
 
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.spark_jobs._kept_clients import clients
-from odradek.spark_jobs.producer import Producer
-from odradek.spark_jobs.sink import write_batches
-from odradek.spark_jobs.write_options import WriteOptions
+from odradek.spark_jobs._settings.write_options import WriteOptions
+from odradek.spark_jobs._writing.producer import Producer
+from odradek.spark_jobs._writing.sink import write_batches
 from tests.spark.topics import make_topic, stored_batches
 
 

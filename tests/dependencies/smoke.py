@@ -16,7 +16,7 @@ from odradek.dev.processes import free_ports
 from odradek.log.records.checksum import crc32c
 from odradek.schemas.registry import JSON, Schema
 from odradek.spark_jobs._driver.session import Files, class_is_there
-from odradek.spark_jobs.compiled import COMPILED
+from odradek.spark_jobs._loops.compiled import COMPILED
 from tests.cluster.test_zookeeper_login import directory, jaas, log_in_by, secured  # noqa: F401
 from tests.spark.conftest import cluster, spark  # noqa: F401
 from tests.spark.topics import reader

@@ -124,7 +124,7 @@ def test_the_zip_for_spark_has_the_aliases_and_yields_to_the_user(environment, t
     build_zip(archive)
     program = "import spark_jobs.options, log; print(spark_jobs.options.__name__, log.__file__)"
     shown = environment.evaluate(program, PYTHONPATH=str(archive))
-    assert shown == f"odradek.spark_jobs.options {archive}/odradek/log/__init__.py"
+    assert shown == f"odradek.spark_jobs._settings.options {archive}/odradek/log/__init__.py"
     later = write(tmp_path / "later", {"spark_jobs.py": "OWNER = 'user'"})
     assert environment.evaluate("import spark_jobs; print(spark_jobs.OWNER)", PYTHONPATH=f"{archive}:{later}") == "user"
 

@@ -34,6 +34,7 @@ from odradek.spark_jobs.schemas import registry
 assert odradek.network.schemas.errors is odradek.schemas.errors
 assert registry is odradek.schemas.registry
 assert pickle.loads(b"codradek.network.server.file_range\\nFileRange\\n.") is file_range.FileRange
+assert pickle.loads(b"codradek.spark_jobs.planning\\nRange\\n.") is odradek.spark_jobs._offsets.planning.Range
 print(odradek.network.schemas.errors.__name__)
 """
 
@@ -128,6 +129,20 @@ def test_a_pickle_that_names_a_top_level_package_needs_the_aliases(python):
 )
 def test_a_pickle_of_a_public_class_finds_it_in_its_earlier_private_module(module, name):
     assert pickle.loads(pickle.GLOBAL + f"odradek.{module}\n{name}\n".encode() + pickle.STOP) is getattr(cluster, name)
+
+
+@pytest.mark.parametrize("python", ["zip"], indirect=True)
+@pytest.mark.parametrize(
+    ("module", "name"),
+    [
+        ("spark_jobs.options", "ReadOptions"),
+        ("odradek.spark_jobs._packing", "Packed"),
+        ("odradek.spark_jobs._remote.settings", "StoreOptions"),
+    ],
+)
+def test_an_executor_loads_the_pickles_of_earlier_releases(python, module, name):
+    pickled = pickle.GLOBAL + f"{module}\n{name}\n".encode() + pickle.STOP
+    assert python("-c", f"import pickle; print(pickle.loads({pickled}).__name__)") == name
 
 
 @pytest.mark.system

@@ -11,8 +11,8 @@ from confluent_kafka import Producer
 
 from odradek.dev.polling import wait_until
 from odradek.network.java_regex.pattern import PatternError, compile_java
+from odradek.spark_jobs._offsets.planning import from_json, to_json
 from odradek.spark_jobs.lag import described
-from odradek.spark_jobs.planning import from_json, to_json
 from tests.spark import connector
 from tests.spark.topics import fill, in_order, make_topic
 from tests.support.cluster import CLOCK, Cluster

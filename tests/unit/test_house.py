@@ -62,10 +62,18 @@ ORDERS = {
         results metrics purgatories isr _replica partition_environment partition _availability partitions _throttling
         _leader waiting _leader_appender _repair follower log_dirs _health replica_manager become_leader_or_follower
     """,
+    "spark_jobs": """
+        _garbage _timestamps locations _options option_table compat _pyspark _loops worker decode encode _settings
+        _offsets _kept_clients cluster fetcher _remote _reading _writing segments source lag lag_metrics package schemas
+        _driver mirror tables jobs history daemon
+    """,
     "odradek._calls": "values started waiting fault records groups",
     "odradek._chaos": "settings attempts bodies search texts sessions plugin",
 }
 """The subpackages and modules of a package: each imports only those before it."""
+
+LOOSE = {"broker/replication": 10, "spark_jobs": 20}
+"""The most modules that a folder may have outside its subpackages."""
 
 CIRCLES: list[set[str]] = []
 """Files that reach each other: none."""
@@ -77,7 +85,7 @@ PRIVATE = {
     "timer/executor.py: sys._current_frames",
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
-    "spark_jobs/_update_mode.py: writer._jwrite",  # nor to a stream's output mode
+    "spark_jobs/_pyspark/update_mode.py: writer._jwrite",  # nor to a stream's output mode
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
     # Nor can it activate the session of a writer in another thread.
     *(f"spark_jobs/_pyspark/threads.py: {name}" for name in ("writer._spark", "spark._jvm", "spark._jsparkSession")),
@@ -124,7 +132,7 @@ SOURCES = {
     "odradek/dev/_faults/chaos.py": 1,
     "controller/zk/embedded/service.py": 1,
     "controller/zk/kazoo_connection.py": 1,  # the order of the servers
-    "spark_jobs/sink.py": 1,  # an executor's task
+    "spark_jobs/_writing/sink.py": 1,  # an executor's task
     "spark_jobs/tables/_memory.py": 1,  # the names of parts
     "spark_jobs/tables/formats.py": 2,  # tell apart the attempts and the notes of two runs
     # A sequence of its own, so that a sample disturbs nobody's draws.
@@ -191,15 +199,10 @@ class TestProduct:
     def test_subpackages_import_in_one_direction(self, package: str) -> None:
         assert against_order(product(), package) == set()
 
-    def test_replication_has_few_loose_modules(self) -> None:
-        paths = (module.path.removeprefix("broker/replication/") for module in product().values())
-        assert len([path for path in paths if "/" not in path and path != "__init__.py"]) <= 10
-
-    def test_spark_jobs_build_on_tables_and_both_on_the_driver(self) -> None:
-        parts = ("spark_jobs._driver", "spark_jobs.tables", "spark_jobs.jobs")
-        ranks = {name: rank for name in product() for rank, part in enumerate(parts) if name.startswith(part)}
-        assert set(ranks.values()) == {0, 1, 2}
-        assert [name for name in ranks if any(ranks.get(to, 0) > ranks[name] for to in product()[name].imports)] == []
+    @pytest.mark.parametrize("folder", LOOSE)
+    def test_few_modules_are_loose(self, folder: str) -> None:
+        loose = [path.name for path in (ROOT / folder).glob("*.py") if path.name != "__init__.py"]
+        assert 0 < len(loose) <= LOOSE[folder]
 
     def test_loggers_are_named_explicitly(self) -> None:
         """Logger names are public: they have no `odradek.` prefix, and stay when a module moves."""

@@ -19,7 +19,7 @@ from odradek.controller.zk.payloads import encode_cluster_id
 from odradek.log.errors import InconsistentMetadataError
 from odradek.log.files.meta_properties import MetaProperties, write_meta_properties
 from odradek.log.tools.verify import Verifier, log_bytes
-from odradek.spark_jobs.segment_files import partition_directories
+from odradek.spark_jobs._reading.segment_files import partition_directories
 
 BASE = {"broker.id": "0", "zookeeper.connect": "127.0.0.1:1", "listeners": "PLAINTEXT://127.0.0.1:9092"}
 

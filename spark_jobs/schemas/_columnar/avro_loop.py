@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.spark_jobs.compiled import compiled
+from odradek.spark_jobs._loops.compiled import compiled
 from odradek.spark_jobs.decode.walk import Int64s
 from odradek.spark_jobs.schemas._columnar.cells import (
     CHILD,

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.spark_jobs.compiled import compiled
+from odradek.spark_jobs._loops.compiled import compiled
 from odradek.spark_jobs.decode.walk import Int64s
 
 OP, CELL, CHILD, NEXT, USED, ROOM, OWN = range(7)

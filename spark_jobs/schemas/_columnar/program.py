@@ -11,7 +11,7 @@ import numpy as np
 import pyarrow as pa
 
 from odradek.schemas.errors import UnsupportedSchemaError
-from odradek.spark_jobs.compiled import COMPILED
+from odradek.spark_jobs._loops.compiled import COMPILED
 from odradek.spark_jobs.decode.walk import Int64s
 from odradek.spark_jobs.schemas._columnar import cells as c
 from odradek.spark_jobs.schemas._columnar.arrays import (

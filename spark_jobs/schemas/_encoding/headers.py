@@ -7,7 +7,7 @@ from pyspark.sql import functions as f
 from pyspark.sql.types import BinaryType, StructType
 
 from odradek.schemas._identity import HEADER_NAMES
-from odradek.spark_jobs.sink import _is_headers
+from odradek.spark_jobs._writing.sink import _is_headers
 
 
 def without_schema_header(frame: DataFrame, column: str, target: str, subject: str | None) -> DataFrame:

@@ -16,7 +16,7 @@ from odradek.schemas._json_nodes import Node
 from odradek.schemas._json_translations import kept_validator, translation
 from odradek.schemas._json_validation import matcher, translated
 from odradek.schemas.registry import Schema
-from odradek.spark_jobs._warmup import allowance
+from odradek.spark_jobs._loops.warmup import allowance
 from odradek.spark_jobs.schemas._columnar import json_loop as loop
 from odradek.spark_jobs.schemas._columnar.arrays import valid_of
 from odradek.spark_jobs.schemas._columnar.json_checks import Checks

@@ -13,6 +13,7 @@ import pyarrow.compute as pc
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.framing import MAX_SCHEMA_ID, frame_head
 from odradek.schemas.registry import AVRO, PROTOBUF, Schema
+from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs.schemas._columnar.arrays import valid_of
 from odradek.spark_jobs.schemas._encoding import pieces as p
 from odradek.spark_jobs.schemas._encoding import values as v
@@ -20,7 +21,6 @@ from odradek.spark_jobs.schemas._encoding.avro import avro_writer
 from odradek.spark_jobs.schemas._encoding.json_text import as_json, json_writer
 from odradek.spark_jobs.schemas._encoding.protobuf import protobuf_writer
 from odradek.spark_jobs.schemas.apply import _WHERE, DEAD_LETTER, NULL, _ColumnWork, _letters
-from odradek.spark_jobs.write_options import WriteOptions
 
 
 @functools.lru_cache(maxsize=32)

@@ -10,7 +10,7 @@ from odradek.network.sasl import jaas
 from odradek.network.sasl.scram_credential import ScramCredential
 from odradek.network.sasl.unsecured_token import UnsecuredValidator
 from odradek.network.tls.stores import pem_trust_store
-from odradek.spark_jobs import options
+from odradek.spark_jobs._settings import options
 from tests.fuzz.parsers.documents import document
 from tests.fuzz.parsers.stored import int64
 from tests.fuzz.parsers.texts import jaas_config

@@ -12,7 +12,7 @@ from odradek.log.errors import LogError
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.oauthbearer import InvalidTokenError
 from odradek.network.tls.stores import TlsConfigError
-from odradek.spark_jobs.options import OptionError
+from odradek.spark_jobs._settings.options import OptionError
 from tests.fuzz.parsers import (
     log_files,
     settings,

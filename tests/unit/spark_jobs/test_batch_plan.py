@@ -8,10 +8,10 @@ import pytest
 
 pytest.importorskip("pyspark.sql.datasource")
 
-from odradek.spark_jobs.batch import BatchTask, plan_batch, ranges_of_task
+from odradek.spark_jobs._offsets.planning import Range, open_ended, split
+from odradek.spark_jobs._reading.batch import BatchTask, plan_batch, ranges_of_task
 from odradek.spark_jobs.cluster import DataLossError
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.planning import Range, open_ended, split
 from tests.unit.spark_jobs.made_up import MadeUpCluster, read_options
 
 CLUSTER = MadeUpCluster({("t", 0): 2}, {("t", 0): 10, ("t", 1): 5}, {("t", 0): [(100, 4)], ("t", 1): [(100, 0)]})

@@ -19,7 +19,7 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsTopicResponse,
 )
 from odradek.spark_jobs import cluster as subject
-from odradek.spark_jobs.options import LATEST
+from odradek.spark_jobs._settings.options import LATEST
 from odradek.timer.clock import ManualClock
 from tests.unit.spark_jobs.made_up import PassingClock, read_options
 

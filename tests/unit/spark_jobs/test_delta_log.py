@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.spark_jobs.position import Position
+from odradek.spark_jobs._offsets.position import Position
 from odradek.spark_jobs.tables import _views, formats
 from odradek.spark_jobs.tables._delta_log import UnreadLogError, latest_commits
 from odradek.spark_jobs.tables._head import Head, delta_head, marker

@@ -134,7 +134,7 @@ def test_without_llvmlite_the_same_bytes_come_out() -> None:
         "import sys; sys.modules['llvmlite'] = None\n"
         "import numpy as np\n"
         "from tests.unit.spark_jobs.test_encoder import columns_of, made_up_rows\n"
-        "from spark_jobs import compiled\n"
+        "from odradek.spark_jobs._loops import compiled\n"
         "from odradek.spark_jobs.encode.encoder import encode_batches\n"
         "from odradek.spark_jobs.encode.records import hash_keys\n"
         "assert not compiled.COMPILED\n"

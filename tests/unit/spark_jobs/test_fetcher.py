@@ -16,8 +16,8 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchResponse, PartitionData
 from odradek.spark_jobs import fetcher as subject
-from odradek.spark_jobs.options import EARLIEST
-from odradek.spark_jobs.planning import Range
+from odradek.spark_jobs._offsets.planning import Range
+from odradek.spark_jobs._settings.options import EARLIEST
 from tests.unit.spark_jobs.made_up import PassingClock, read_options
 
 OLD, NEW = BrokerAddress(1, "old", 1), BrokerAddress(2, "new", 2)

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from odradek.spark_jobs._driver.isolation import committed_by_default
+from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.mirror.tails import record_ends
-from odradek.spark_jobs.options import ReadOptions
 
 SOURCE = {"kafka.bootstrap.servers": "127.0.0.1:1", "subscribe": "t"}
 

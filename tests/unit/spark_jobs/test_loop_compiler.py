@@ -15,9 +15,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.spark_jobs.compiled import compiled
+from odradek.spark_jobs._loops.compiled import compiled
+from odradek.spark_jobs._loops.loop_compiler import NotCompilableError, assembly
 from odradek.spark_jobs.encode.records import hash_keys
-from odradek.spark_jobs.loop_compiler import NotCompilableError, assembly
 from odradek.spark_jobs.package import build_zip
 
 Int32s = npt.NDArray[np.int32]
@@ -176,7 +176,7 @@ def test_what_is_not_compiled_is_named(function: Any, line: int) -> None:
 def test_each_path_of_the_zip_is_compiled_without_a_cache(tmp_path: Path) -> None:
     code = (
         "import numpy as np, sys\n"
-        "from odradek.spark_jobs import compiled\n"
+        "from odradek.spark_jobs._loops import compiled\n"
         "from odradek.spark_jobs.decode import walk\n"
         "from odradek.spark_jobs.encode.records import hash_keys\n"
         "assert walk.__file__.startswith(sys.path[0]), walk.__file__\n"

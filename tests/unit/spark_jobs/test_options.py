@@ -13,11 +13,12 @@ import pytest
 from odradek.log._remote.opening import OPTIONS, SETTING
 from odradek.network.client.security import CLIENT_KEYS
 from odradek.network.config_providers import PROVIDERS
-from odradek.spark_jobs import connection, option_table, options, write_options
-from odradek.spark_jobs._remote import settings as remote
+from odradek.spark_jobs import option_table
+from odradek.spark_jobs._settings import connection, options, write_options
+from odradek.spark_jobs._settings import store as remote
+from odradek.spark_jobs._settings.options import ByOffset, ByTimestamp, Edge, ReadOptions, duration_ms
+from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import ByOffset, ByTimestamp, Edge, ReadOptions, duration_ms
-from odradek.spark_jobs.write_options import WriteOptions
 from odradek.timer.clock import SystemClock
 from tests.unit.spark_jobs.made_up import BASE, read_options
 

@@ -17,7 +17,9 @@ def test_the_zip_is_enough_to_read(tmp_path: Path) -> None:
     code = (
         f"import sys; sys.path.insert(0, {str(target)!r})\n"
         "import pyspark_odradek\n"
-        "from odradek.spark_jobs import lag, schemas, segments, sink, stream\n"
+        "from odradek.spark_jobs import lag, schemas, segments\n"
+        "from odradek.spark_jobs._reading import stream\n"
+        "from odradek.spark_jobs._writing import sink\n"
         "from odradek.spark_jobs.jobs import archive\n"
         "from odradek.spark_jobs._remote import reading\n"
         "for name, module in list(sys.modules.items()):\n"

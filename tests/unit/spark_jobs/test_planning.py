@@ -6,10 +6,10 @@ import random
 
 import pytest
 
+from odradek.spark_jobs._offsets.planning import Range, from_json, rate_limit, split, to_json
+from odradek.spark_jobs._offsets.resolve import resolve
+from odradek.spark_jobs._settings.options import Edge
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import Edge
-from odradek.spark_jobs.planning import Range, from_json, rate_limit, split, to_json
-from odradek.spark_jobs.resolve import resolve
 from tests.unit.spark_jobs.made_up import MadeUpCluster, read_options
 
 A, B, C = ("t", 0), ("t", 1), ("t", 2)

@@ -9,8 +9,8 @@ import pytest
 
 datasource = pytest.importorskip("pyspark.sql.datasource")
 
-from odradek.spark_jobs.planning import Range  # noqa: E402
-from odradek.spark_jobs.pushdown import Bounds, PushFilters  # noqa: E402
+from odradek.spark_jobs._offsets.planning import Range  # noqa: E402
+from odradek.spark_jobs._reading.pushdown import Bounds, PushFilters  # noqa: E402
 from tests.unit.spark_jobs.made_up import MadeUpCluster  # noqa: E402
 
 RANGES = [Range("t", 0, 0, 100), Range("t", 1, 50, 60), Range("u", 1, 0, 10)]

@@ -19,13 +19,14 @@ from odradek.log._remote.store import Damaged, StoreError
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs import fetcher
 from odradek.spark_jobs._driver.session import _unsplit
-from odradek.spark_jobs._remote import settings, splitting
-from odradek.spark_jobs.batch import OdradekReader
+from odradek.spark_jobs._offsets.planning import Range
+from odradek.spark_jobs._reading.batch import OdradekReader
+from odradek.spark_jobs._reading.tasks import RangePartition, fetch_rows, tasks
+from odradek.spark_jobs._remote import splitting
+from odradek.spark_jobs._settings import store as settings
+from odradek.spark_jobs._settings.options import EARLIEST, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata, DataLossError, SubscriptionError
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import EARLIEST, ReadOptions
-from odradek.spark_jobs.planning import Range
-from odradek.spark_jobs.tasks import RangePartition, fetch_rows, tasks
 from tests import sized
 from tests.support.memory_store import MemoryStore
 from tests.support.uploaded_history import PLACE, History, change_manifest, expire
@@ -374,7 +375,7 @@ class TestOptions:
 
     def test_a_read_without_a_store_loads_none_of_its_code(self):
         code = (
-            "import sys\nfrom odradek.spark_jobs import batch, stream\n"
+            "import sys\nfrom odradek.spark_jobs._reading import batch, stream\n"
             f"batch.OdradekReader({ {**BASE, 'subscribe': 't'}!r})\n"
             "print([name for name in sys.modules if '._remote.' in name or 'obstore' in name])"
         )

@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 datasource = pytest.importorskip("pyspark.sql.datasource")
 pa = pytest.importorskip("pyarrow")
 
+from odradek.spark_jobs._offsets.planning import Range  # noqa: E402
+from odradek.spark_jobs._reading.pushdown import Bounds, PushFilters  # noqa: E402
+from odradek.spark_jobs._reading.row_filter import RowFilter, holds, is_supported  # noqa: E402
 from odradek.spark_jobs.decode.columns import arrow_schema  # noqa: E402
-from odradek.spark_jobs.planning import Range  # noqa: E402
-from odradek.spark_jobs.pushdown import Bounds, PushFilters  # noqa: E402
-from odradek.spark_jobs.row_filter import RowFilter, holds, is_supported  # noqa: E402
 from tests import sized  # noqa: E402
 from tests.unit.spark_jobs.made_up import MadeUpCluster  # noqa: E402
 
@@ -136,7 +136,7 @@ def test_what_is_not_understood_is_left_to_spark() -> None:
 
 def test_readers_are_taken_with_pushdown_off_as_well() -> None:
     """Spark's own check of whether a reader pushes filters."""
-    from odradek.spark_jobs.batch import OdradekReader
+    from odradek.spark_jobs._reading.batch import OdradekReader
     from odradek.spark_jobs.segments import SegmentsReader
 
     filters = [datasource.IsNotNull(("offset",))]

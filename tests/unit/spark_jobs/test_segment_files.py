@@ -13,9 +13,8 @@ from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import Record, iter_records
 from odradek.log.topic_partition import TopicPartition
-from odradek.spark_jobs.decode.decoder import CorruptBatchError
-from odradek.spark_jobs.pushdown import Bounds
-from odradek.spark_jobs.segment_files import (
+from odradek.spark_jobs._reading.pushdown import Bounds
+from odradek.spark_jobs._reading.segment_files import (
     SegmentsError,
     one_each,
     partition_directories,
@@ -23,6 +22,7 @@ from odradek.spark_jobs.segment_files import (
     read_piece,
     segments_of,
 )
+from odradek.spark_jobs.decode.decoder import CorruptBatchError
 from tests.support.batches import build_batch
 
 GOLDEN = Path(__file__).resolve().parents[2] / "golden" / "log"

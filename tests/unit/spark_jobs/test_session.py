@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from odradek.spark_jobs._driver.session import SHORT_LIVED, kafka_options, launch_settings
-from odradek.spark_jobs.connection import BOOTSTRAP
+from odradek.spark_jobs._settings.connection import BOOTSTRAP
 from odradek.spark_jobs.jobs import RUNNING_CLUSTER
 
 

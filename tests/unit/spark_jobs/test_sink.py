@@ -12,13 +12,13 @@ pytest.importorskip("pyspark.sql.datasource")
 
 from pyspark.sql.types import StructType
 
+from odradek.spark_jobs._settings.options import Partition
+from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs._timestamps import with_header
+from odradek.spark_jobs._writing.sink import OdradekWriter, _Spread
 from odradek.spark_jobs.decode.columns import HEADERS_TYPE, timestamps
 from odradek.spark_jobs.encode.encoder import Batch, RowError, encode_batches
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import Partition
-from odradek.spark_jobs.sink import OdradekWriter, _Spread
-from odradek.spark_jobs.write_options import WriteOptions
 from tests.unit.spark_jobs.test_encoder import records_of
 
 BASE = {"kafka.bootstrap.servers": "h:1"}

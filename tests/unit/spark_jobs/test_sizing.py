@@ -10,6 +10,7 @@ import pytest
 
 pytest.importorskip("pyspark.sql.datasource")
 
+from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.jobs import JOBS
 from odradek.spark_jobs.jobs.sizing import (
     SETTING,
@@ -20,7 +21,6 @@ from odradek.spark_jobs.jobs.sizing import (
     shuffle_partitions,
     topic_bytes,
 )
-from odradek.spark_jobs.options import ReadOptions
 
 
 @pytest.mark.parametrize(

@@ -10,12 +10,12 @@ pytest.importorskip("pyspark.sql.streaming.datasource")
 
 from pyspark.sql.streaming.datasource import ReadAllAvailable, ReadMaxRows, ReadMinRows
 
+from odradek.spark_jobs._offsets.planning import Range, from_json, to_json
+from odradek.spark_jobs._offsets.position import INITIAL, Position
+from odradek.spark_jobs._reading.stream import StreamPlanner
+from odradek.spark_jobs._settings.options import Partition, ReadOptions
 from odradek.spark_jobs.cluster import DataLossError
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import Partition, ReadOptions
-from odradek.spark_jobs.planning import Range, from_json, to_json
-from odradek.spark_jobs.position import INITIAL, Position
-from odradek.spark_jobs.stream import StreamPlanner
 from odradek.timer.clock import ManualClock
 from tests.unit.spark_jobs.made_up import MadeUpCluster, PassingClock, read_options
 

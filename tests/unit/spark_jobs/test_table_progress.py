@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.spark_jobs.position import Position
+from odradek.spark_jobs._offsets.position import Position
 from odradek.spark_jobs.tables._compaction import size_limit
 from odradek.spark_jobs.tables._head import LOST, Head, delta_head, iceberg_head, marker
 from odradek.spark_jobs.tables._progress import Letters, Note, furthest, is_ahead

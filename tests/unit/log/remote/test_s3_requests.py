@@ -16,7 +16,7 @@ from odradek.cli._remote.stores import opened, store_settings
 from odradek.log._remote.opening import SETTING, open_store
 from odradek.log._remote.probe import UnsuitableStore, probe
 from odradek.log._remote.store import Archived, Conflict, NotFound, StoreError
-from odradek.spark_jobs._remote.settings import StoreOptions
+from odradek.spark_jobs._settings.store import StoreOptions
 
 KEYS = {"access.key.id": "HIDDEN-id", "secret.access.key": "HIDDEN-secret"}
 REQUESTS = {

@@ -11,7 +11,7 @@ from odradek.log._remote.opening import PATIENCE_MS, SETTING, open_store, option
 from odradek.log._remote.store import Store
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import PROVIDERS, resolve
-from odradek.spark_jobs.connection import BOOTSTRAP
+from odradek.spark_jobs._settings.connection import BOOTSTRAP
 from odradek.spark_jobs.option_table import OptionError, count
 
 CLUSTER_ID = "odradek.remote.cluster.id"

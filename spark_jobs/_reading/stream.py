@@ -1,7 +1,7 @@
 """Streaming reads: where a micro-batch begins and ends.
 
 Spark does not store the initial offset of a Python source. So the start of a query is resolved together with the end of
-batch 0 and stored in it (:mod:`spark_jobs.position`): a replay of that batch reads the same offsets.
+batch 0 and stored in it (:mod:`spark_jobs._offsets.position`): a replay of that batch reads the same offsets.
 """
 
 from __future__ import annotations
@@ -14,7 +14,20 @@ from typing import TYPE_CHECKING, Any
 from pyspark.sql.datasource import DataSourceStreamReader, InputPartition
 from pyspark.sql.datasource_internal import _SimpleStreamReaderWrapper
 
-from odradek.spark_jobs._packing import DRIVER_TIMEOUT_MS, PackingHint, is_for_driver, read_on_driver
+from odradek.spark_jobs._offsets.planning import (
+    GROUP_REPORT,
+    OffsetJson,
+    Offsets,
+    Range,
+    from_json,
+    rate_limit,
+    to_json,
+)
+from odradek.spark_jobs._offsets.position import INITIAL, Position
+from odradek.spark_jobs._offsets.resolve import TopicMetadata, earliest, latest, named_in, resolve
+from odradek.spark_jobs._reading.packing import DRIVER_TIMEOUT_MS, PackingHint, is_for_driver, read_on_driver
+from odradek.spark_jobs._reading.tasks import read_range, tasks
+from odradek.spark_jobs._settings.options import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.compat import (
     ReadAllAvailable,
@@ -24,17 +37,12 @@ from odradek.spark_jobs.compat import (
     SupportsTriggerAvailableNow,
     require_admission_control,
 )
-from odradek.spark_jobs.options import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions
-from odradek.spark_jobs.planning import GROUP_REPORT, OffsetJson, Offsets, Range, from_json, rate_limit, to_json
-from odradek.spark_jobs.position import INITIAL, Position
-from odradek.spark_jobs.resolve import TopicMetadata, earliest, latest, named_in, resolve
-from odradek.spark_jobs.tasks import read_range, tasks
 from odradek.timer.clock import Clock, SystemClock, pause
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from odradek.spark_jobs.group_offsets import GroupCommits
+    from odradek.spark_jobs._offsets.group_offsets import GroupCommits
 
 logger = logging.getLogger("spark_jobs.stream")
 

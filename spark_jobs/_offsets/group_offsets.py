@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.spark_jobs.options import Partition
+from odradek.spark_jobs._settings.options import Partition
 from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 

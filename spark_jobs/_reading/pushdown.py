@@ -1,7 +1,7 @@
 """Filters on topic, partition, offset and timestamp, as narrower ranges of a batch read.
 
-Rows are filtered after that as well (by :mod:`spark_jobs.row_filter` or by Spark), so narrowing may be generous but
-never too strict.
+Rows are filtered after that as well (by :mod:`spark_jobs._reading.row_filter` or by Spark), so narrowing may be
+generous but never too strict.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from typing import Any, Protocol
 
 from pyspark.sql.datasource import DataSourceReader
 
+from odradek.spark_jobs._offsets.planning import Range
+from odradek.spark_jobs._reading.row_filter import column_of, holds, is_supported
+from odradek.spark_jobs._settings.options import Partition
 from odradek.spark_jobs.compat import Filter, require_pushdown
-from odradek.spark_jobs.options import Partition
-from odradek.spark_jobs.planning import Range
-from odradek.spark_jobs.row_filter import column_of, holds, is_supported
 
 logger = logging.getLogger("spark_jobs.pushdown")
 

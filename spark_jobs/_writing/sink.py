@@ -1,5 +1,5 @@
 """The ``odradek`` sink: rows with key, value, headers, topic and partition become records, at least once or
-effectively once (:mod:`spark_jobs.effectively_once`).
+effectively once (:mod:`spark_jobs._writing.effectively_once`).
 
 Columns are those of Spark's Kafka sink; others are ignored, except ``timestamp`` with the option
 ``includeTimestamp``. Writing is by Arrow batches on the executors; a task that fails is repeated as a whole.
@@ -32,17 +32,17 @@ from odradek.client.transaction import TransactionError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs import _timestamps
-from odradek.spark_jobs import effectively_once as once
 from odradek.spark_jobs._garbage import freeze_imports
 from odradek.spark_jobs._kept_clients import clients
+from odradek.spark_jobs._settings.write_options import WriteOptions
+from odradek.spark_jobs._writing import effectively_once as once
+from odradek.spark_jobs._writing.effectively_once import Marker, Place, Prepared
+from odradek.spark_jobs._writing.producer import Producer, _ContinuingProducer
 from odradek.spark_jobs.compat import DataSourceStreamArrowWriter
-from odradek.spark_jobs.effectively_once import Marker, Place, Prepared
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Columns, Headers, RowError, Slices, encode_batches
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.producer import Producer, _ContinuingProducer
 from odradek.spark_jobs.worker import task
-from odradek.spark_jobs.write_options import WriteOptions
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import Clock, SystemClock
 

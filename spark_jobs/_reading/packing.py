@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from pyspark.sql.datasource import InputPartition
 
-from odradek.spark_jobs.options import ReadOptions
-from odradek.spark_jobs.planning import Range
+from odradek.spark_jobs._offsets.planning import Range
+from odradek.spark_jobs._settings.options import ReadOptions
 
 if TYPE_CHECKING:
     import pyarrow as pa

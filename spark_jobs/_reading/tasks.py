@@ -18,18 +18,18 @@ from pyspark.sql.types import (
     TimestampType,
 )
 
-from odradek.spark_jobs._packing import packed, unpacked
-from odradek.spark_jobs.options import ReadOptions
-from odradek.spark_jobs.planning import Range, split
+from odradek.spark_jobs._offsets.planning import Range, split
+from odradek.spark_jobs._reading.packing import packed, unpacked
+from odradek.spark_jobs._settings.options import ReadOptions
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from odradek.network.client.cluster_metadata import BrokerAddress
+    from odradek.spark_jobs._reading.row_filter import RowFilter
     from odradek.spark_jobs._remote.without_brokers import WithoutBrokers
     from odradek.spark_jobs.cluster import ClusterMetadata
     from odradek.spark_jobs.fetcher import RecordSet
-    from odradek.spark_jobs.row_filter import RowFilter
 
 logger = logging.getLogger("spark_jobs.tasks")
 

@@ -17,7 +17,7 @@ from typing import Any, TypeVar, cast
 
 import numpy as np
 
-from odradek.spark_jobs.loop_compiler import BYTES, HALVES, NUMBER, WORDS, Signature, assembly
+from odradek.spark_jobs._loops.loop_compiler import BYTES, HALVES, NUMBER, WORDS, Signature, assembly
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -16,8 +16,8 @@ from odradek.client.transaction import Transaction
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.spark_jobs.options import Partition
-from odradek.spark_jobs.write_options import WriteOptions
+from odradek.spark_jobs._settings.options import Partition
+from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("spark_jobs.producer")

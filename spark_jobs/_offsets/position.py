@@ -15,8 +15,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
 from odradek.network.protocol import uuids
-from odradek.spark_jobs.options import Partition
-from odradek.spark_jobs.planning import OffsetJson, Offsets, from_json, to_json
+from odradek.spark_jobs._offsets.planning import OffsetJson, Offsets, from_json, to_json
+from odradek.spark_jobs._settings.options import Partition
 
 INITIAL: OffsetJson = {"odradek/initial": {}}
 """The start of batch 0. Spark asks for it again after a restart and never stores it, so it is a constant."""

@@ -15,14 +15,20 @@ from typing import TYPE_CHECKING
 
 from odradek.network.client.security import ClientSecurity
 from odradek.network.java_regex.pattern import PatternError, compile_java
-from odradek.spark_jobs.connection import BOOTSTRAP, CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
-from odradek.spark_jobs.connection import client_settings as client_settings
+from odradek.spark_jobs._settings.connection import (
+    BOOTSTRAP,
+    CLIENT_ID,
+    ClientSettings,
+    client_security_of,
+    required_bootstrap,
+)
+from odradek.spark_jobs._settings.connection import client_settings as client_settings
 from odradek.spark_jobs.option_table import OptionError, _is_number, check_names
 from odradek.spark_jobs.option_table import count as count
 from odradek.spark_jobs.option_table import positive as positive
 
 if TYPE_CHECKING:
-    from odradek.spark_jobs._remote.settings import StoreOptions
+    from odradek.spark_jobs._settings.store import StoreOptions
 
 EARLIEST = -2
 LATEST = -1
@@ -189,7 +195,7 @@ def _records_per_task(given: Mapping[str, str]) -> int | None:
 def _store_options(given: Mapping[str, str]) -> StoreOptions | None:
     if not any(name.startswith("odradek.remote.") for name in given):
         return None
-    from odradek.spark_jobs._remote.settings import StoreOptions
+    from odradek.spark_jobs._settings.store import StoreOptions
 
     return StoreOptions.parse(given)
 

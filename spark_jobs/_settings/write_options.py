@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 
 from odradek.log.records.compression import Codec
 from odradek.network.client.security import ClientSecurity
-from odradek.spark_jobs.connection import CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
+from odradek.spark_jobs._settings.connection import CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
+from odradek.spark_jobs._settings.options import client_settings, count, flag, positive
 from odradek.spark_jobs.option_table import OptionError, check_names
-from odradek.spark_jobs.options import client_settings, count, flag, positive
 
 _TOPIC_NAME = re.compile(r"[a-zA-Z0-9._-]{1,249}")
 _WRITE_ID = re.compile(r"[a-zA-Z0-9._-]{1,150}")

@@ -23,10 +23,10 @@ from odradek.log.files.names import DirectoryKind, offset_file, parse_dir_name, 
 from odradek.log.files.txn_index import TransactionIndex
 from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
+from odradek.spark_jobs._reading.pushdown import Bounds
 from odradek.spark_jobs.decode import walk
 from odradek.spark_jobs.decode.decoder import CorruptBatchError, Decoder
 from odradek.spark_jobs.locations import local_path
-from odradek.spark_jobs.pushdown import Bounds
 from odradek.spark_jobs.worker import task
 
 logger = logging.getLogger("spark_jobs.segment_files")

@@ -6,8 +6,17 @@ from collections.abc import Iterable, Mapping
 from typing import Protocol
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.spark_jobs._settings.options import (
+    EARLIEST,
+    LATEST,
+    ByOffset,
+    ByTimestamp,
+    Edge,
+    Limit,
+    Partition,
+    ReadOptions,
+)
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import EARLIEST, LATEST, ByOffset, ByTimestamp, Edge, Limit, Partition, ReadOptions
 
 
 class TopicMetadata(Protocol):

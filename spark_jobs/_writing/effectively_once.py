@@ -29,10 +29,10 @@ from odradek.client.transaction import Transaction, TransactionError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import Committed, commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.spark_jobs._settings.options import Partition
+from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Slices
-from odradek.spark_jobs.options import Partition
-from odradek.spark_jobs.write_options import WriteOptions
 from odradek.timer.clock import Clock, pause
 from odradek.timer.plurals import counted
 

@@ -14,15 +14,15 @@ from typing import TYPE_CHECKING
 
 from pyspark.sql.datasource import InputPartition
 
-from odradek.spark_jobs._packing import packed, unpacked
+from odradek.spark_jobs._offsets.planning import Range, open_ended
+from odradek.spark_jobs._offsets.resolve import TopicMetadata, latest, resolve
+from odradek.spark_jobs._reading.packing import packed, unpacked
+from odradek.spark_jobs._reading.pushdown import FilteredReader
+from odradek.spark_jobs._reading.row_filter import RowFilter
+from odradek.spark_jobs._reading.tasks import RangePartition, divided, fetch_rows
+from odradek.spark_jobs._settings.options import ByOffset, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata, _of_task, data_loss_reporter
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import ByOffset, Partition, ReadOptions
-from odradek.spark_jobs.planning import Range, open_ended
-from odradek.spark_jobs.pushdown import FilteredReader
-from odradek.spark_jobs.resolve import TopicMetadata, latest, resolve
-from odradek.spark_jobs.row_filter import RowFilter
-from odradek.spark_jobs.tasks import RangePartition, divided, fetch_rows
 from odradek.spark_jobs.worker import task as worker_task
 
 if TYPE_CHECKING:

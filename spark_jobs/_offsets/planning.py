@@ -11,7 +11,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from odradek.spark_jobs.options import Partition
+from odradek.spark_jobs._settings.options import Partition
 
 Offsets = Mapping[Partition, int]
 OffsetJson = dict[str, dict[str, int]]

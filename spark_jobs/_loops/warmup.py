@@ -14,7 +14,7 @@ from typing import Any, TypeVar, cast
 
 import numpy as np
 
-from odradek.spark_jobs.compiled import COMPILED, compiled
+from odradek.spark_jobs._loops.compiled import COMPILED, compiled
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -1,0 +1,1 @@
+"""Where a query starts and ends, how its ranges are divided, and where its progress is stored."""

@@ -1,0 +1,1 @@
+"""Batch and streaming reads: the readers that plan them, their filters, and their tasks."""

@@ -1,0 +1,1 @@
+"""Batch and streaming writes: the sink, its producer, and writes that may be repeated."""
