@@ -1,1 +1,1 @@
-"""The command line ``odradek``: one module a command group, loaded when it is used."""
+"""The command line ``odradek``: packages by job, with one module for each command, loaded when it is used."""

@@ -9,39 +9,39 @@ import sys
 
 import click
 
-from odradek.cli.table import escaped
+from odradek.cli._terminal.table import escaped
 from odradek.network.version import VERSION
 
 # name -> (module, one line for --help); the module's `command` is the click command.
 COMMANDS = {
-    "acls": ("odradek.cli.acls", "List, add and remove access control lists."),
-    "api-versions": ("odradek.cli.api_versions", "Show the APIs and versions that the brokers support."),
-    "bench": ("odradek.cli.bench", "Measure produce and consume throughput and latency."),
-    "brokers": ("odradek.cli.brokers", "List brokers, or move all replicas off some."),
-    "cluster": ("odradek.cli.cluster", "Describe the cluster and check its health."),
+    "acls": ("odradek.cli._admin.acls", "List, add and remove access control lists."),
+    "api-versions": ("odradek.cli._admin.api_versions", "Show the APIs and versions that the brokers support."),
+    "bench": ("odradek.cli._records.bench", "Measure produce and consume throughput and latency."),
+    "brokers": ("odradek.cli._replicas.brokers", "List brokers, or move all replicas off some."),
+    "cluster": ("odradek.cli._admin.cluster", "Describe the cluster and check its health."),
     "completion": ("odradek.cli.completion", "Print the completion script of a shell."),
-    "configs": ("odradek.cli.configs", "Show and change broker, topic and group configs and quotas."),
-    "consume": ("odradek.cli.consume", "Print the records of topics."),
-    "delete-records": ("odradek.cli.delete_records", "Delete records before an offset."),
-    "dev": ("odradek.cli.dev", "Run a local cluster of real processes."),
-    "elect-leaders": ("odradek.cli.elect_leaders", "Elect preferred (or unclean) leaders."),
-    "features": ("odradek.cli.features", "Show and enable the features of Kafka 4."),
-    "get-offsets": ("odradek.cli.get_offsets", "Show the earliest or latest offsets, or those at a time."),
-    "groups": ("odradek.cli.groups", "Inspect consumer groups and change their offsets."),
-    "log": ("odradek.cli.log", "Dump and verify log files, and deal with damage."),
-    "log-dirs": ("odradek.cli.log_dirs", "Show log directories, their replicas and their disks."),
-    "produce": ("odradek.cli.produce", "Send lines of standard input or of files to a topic."),
-    "profile": ("odradek.cli.profile", "Manage named connection profiles."),
-    "reassign": ("odradek.cli.reassign", "Move replicas between brokers."),
-    "registry": ("odradek.cli._registry", "Run a schema registry."),
+    "configs": ("odradek.cli._admin.configs", "Show and change broker, topic and group configs and quotas."),
+    "consume": ("odradek.cli._records.consume", "Print the records of topics."),
+    "delete-records": ("odradek.cli._admin.delete_records", "Delete records before an offset."),
+    "dev": ("odradek.cli._services.dev", "Run a local cluster of real processes."),
+    "elect-leaders": ("odradek.cli._replicas.elect_leaders", "Elect preferred (or unclean) leaders."),
+    "features": ("odradek.cli._admin.features", "Show and enable the features of Kafka 4."),
+    "get-offsets": ("odradek.cli._admin.get_offsets", "Show the earliest or latest offsets, or those at a time."),
+    "groups": ("odradek.cli._groups.groups", "Inspect consumer groups and change their offsets."),
+    "log": ("odradek.cli._logs.log", "Dump and verify log files, and deal with damage."),
+    "log-dirs": ("odradek.cli._replicas.log_dirs", "Show log directories, their replicas and their disks."),
+    "produce": ("odradek.cli._records.produce", "Send lines of standard input or of files to a topic."),
+    "profile": ("odradek.cli._connection.profile", "Manage named connection profiles."),
+    "reassign": ("odradek.cli._replicas.reassign", "Move replicas between brokers."),
+    "registry": ("odradek.cli._services.registry", "Run a schema registry."),
     "remote": ("odradek.cli._remote.command", "Verify and repair the store of tiered topics, and restore from it."),
-    "schemas": ("odradek.cli._schemas", "List, register, check, delete and copy schemas."),
-    "server": ("odradek.cli.server", "Run one broker."),
+    "schemas": ("odradek.cli._schemas.command", "List, register, check, delete and copy schemas."),
+    "server": ("odradek.cli._services.server", "Run one broker."),
     "spark": ("odradek.cli.spark", "Run the Spark jobs, or package them."),
-    "topics": ("odradek.cli.topics", "Create, list, describe, alter and delete topics."),
-    "transactions": ("odradek.cli.transactions", "Inspect transactions and abort hanging ones."),
-    "users": ("odradek.cli.users", "List, set and delete SCRAM users."),
-    "zookeeper": ("odradek.cli.zookeeper", "Run a ZooKeeper server for development."),
+    "topics": ("odradek.cli._admin.topics", "Create, list, describe, alter and delete topics."),
+    "transactions": ("odradek.cli._admin.transactions", "Inspect transactions and abort hanging ones."),
+    "users": ("odradek.cli._admin.users", "List, set and delete SCRAM users."),
+    "zookeeper": ("odradek.cli._services.zookeeper", "Run a ZooKeeper server for development."),
 }
 
 
@@ -133,7 +133,7 @@ def _show(error: click.ClickException) -> None:
 
 
 def _suggestion(typed: str, context: click.Context) -> str:
-    from odradek.cli.suggestions import similar_command
+    from odradek.cli._terminal.suggestions import similar_command
 
     group = context.command
     name = similar_command(typed, group.list_commands(context)) if isinstance(group, click.Group) else None

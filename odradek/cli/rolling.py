@@ -13,8 +13,8 @@ from collections.abc import Sequence
 
 import click
 
-from odradek.cli.client import cluster, servers_option
-from odradek.cli.option_types import Milliseconds
+from odradek.cli._connection.client import cluster, servers_option
+from odradek.cli._terminal.option_types import Milliseconds
 from odradek.client._machines import ask_machines
 from odradek.timer.plurals import counted
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import click
 
-from odradek.cli._dev_registry import dev_registry
-from odradek.cli.profiles import find
+from odradek.cli._connection.profiles import find
+from odradek.cli._schemas.dev_registry import dev_registry
 from odradek.client.errors import CommandError
 from odradek.spark_jobs.jobs import DEV_REGISTRY, JOBS, RUNNING_CLUSTER, require_spark
 from odradek.timer.plurals import counted

@@ -6,8 +6,8 @@ import sys
 
 import click
 
-from odradek.cli.client import bootstrap_option, command_security
-from odradek.cli.option_types import Milliseconds
+from odradek.cli._connection.client import bootstrap_option, command_security
+from odradek.cli._terminal.option_types import Milliseconds
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ApiError

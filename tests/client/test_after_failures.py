@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.cli.sender import Sender
+from odradek.cli._records.sender import Sender
 from odradek.client._offsets import LATEST, find_offsets
 from odradek.client._producer import ProduceError, Producer
 from odradek.client._topics import partition_count

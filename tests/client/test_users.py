@@ -7,8 +7,8 @@ from odradek._compat.pipeline import Pipeline
 from odradek.broker.console.api.produce import RecordProducer
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import LATEST, offsets
-from odradek.cli.bench_produce import ProduceLoad
-from odradek.cli.consume import Reader
+from odradek.cli._records.bench_produce import ProduceLoad
+from odradek.cli._records.consume import Reader
 from odradek.client.group_offsets import EARLIEST
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.produce import ProduceResponse
@@ -38,7 +38,7 @@ def test_produce_without_acks_expects_no_response(topic):
 
 
 def test_consume_skips_nothing_of_a_topic_that_is_recreated_between_two_metadata_requests(client, topic, monkeypatch):
-    monkeypatch.setattr("odradek.cli.consuming.session.METADATA_INTERVAL_MS", 3_600_000)
+    monkeypatch.setattr("odradek.cli._records.consuming.session.METADATA_INTERVAL_MS", 3_600_000)
     topic.write(b"old")
     records = Reader(client, topic.name, 0, EARLIEST, False).records(60_000)
     assert next(records)[1].value == b"old"

@@ -19,7 +19,7 @@ import click
 import pytest
 
 from odradek import Cluster
-from odradek.cli import client
+from odradek.cli._connection import client
 from odradek.spark_jobs._driver import session
 from odradek.spark_jobs.jobs import JOBS
 from tests.support.cluster import HOST, python_environment

@@ -346,5 +346,5 @@ def test_a_wrong_argument_does_not_end_the_cluster(cluster, call, arguments):
 
 
 def test_a_production_broker_does_not_load_the_faults():
-    program = "import sys, odradek.cli.server, odradek.broker.server_process; print(*sys.modules)"
+    program = "import sys, odradek.cli._services.server, odradek.broker.server_process; print(*sys.modules)"
     assert "odradek.dev" not in subprocess.check_output([sys.executable, "-c", program], text=True)

@@ -3,8 +3,8 @@
 import json
 import os
 
-from odradek.cli import brokers
-from odradek.cli.reassignments import ongoing
+from odradek.cli._replicas import brokers
+from odradek.cli._replicas.reassignments import ongoing
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsResponse

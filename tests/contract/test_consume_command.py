@@ -10,8 +10,8 @@ import subprocess
 import pytest
 from confluent_kafka import Consumer
 
-from odradek.cli.bench_consume import ConsumeLoad
-from odradek.cli.consume import EARLIEST, Reader
+from odradek.cli._records.bench_consume import ConsumeLoad
+from odradek.cli._records.consume import EARLIEST, Reader
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.http_client import basic_credentials

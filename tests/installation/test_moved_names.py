@@ -43,7 +43,11 @@ import odradek.broker.container.names, odradek.container_environment
 from odradek import env_file
 from odradek.broker.cli import errors
 from odradek.broker.dev import wait
+from odradek.broker.cli.consuming import batches, session
+from odradek.cli import topics
 
+assert batches is odradek.client.batches and session is odradek.cli._records.consuming.session
+assert topics is odradek.cli._admin.topics
 print(odradek.broker.container.names.__name__, odradek.container_environment.__name__, errors.__name__, wait.__name__)
 """
 

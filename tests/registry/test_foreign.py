@@ -10,7 +10,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from odradek._registry import api as routes
 from odradek._registry.formats.protobuf_schema import ProtobufSchema
 from odradek._registry.formats.values import Parsed
-from odradek.cli._schema_files import read_schema
+from odradek.cli._schemas.schema_files import read_schema
 from odradek.client.errors import CommandError
 from odradek.schemas._admin import RegistryAdmin
 from odradek.schemas._copy import Report, carry_out, plan_copy

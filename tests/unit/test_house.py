@@ -67,12 +67,16 @@ ORDERS = {
         _offsets _kept_clients cluster fetcher _remote _reading _writing segments source lag lag_metrics package schemas
         _driver mirror tables jobs history daemon
     """,
+    "odradek.cli": """
+        _terminal _connection _services _schemas _replicas _logs _admin _groups _records _remote completion spark main
+        reference_page rolling wait
+    """,
     "odradek._calls": "values started waiting fault records groups",
     "odradek._chaos": "settings attempts bodies search texts sessions plugin",
 }
 """The subpackages and modules of a package: each imports only those before it."""
 
-LOOSE = {"broker/replication": 10, "spark_jobs": 20}
+LOOSE = {"broker/replication": 10, "odradek/cli": 20, "spark_jobs": 20}
 """The most modules that a folder may have outside its subpackages."""
 
 CIRCLES: list[set[str]] = []
@@ -115,7 +119,7 @@ CHANCE = {
     # In a user's process: names of topics, the token of a control connection.
     "odradek/pytest_plugin.py": 1,
     "odradek/supervisor.py": 2,
-    "odradek/cli/dev.py": 1,
+    "odradek/cli/_services/dev.py": 1,
     # What nobody may foresee, whatever is handed in.
     "network/sasl/nonces.py": 2,
 }
@@ -123,9 +127,9 @@ CHANCE = {
 SOURCES = {
     # Where processes begin: from here on it is handed in.
     "broker/server.py": 1,
-    "odradek/cli/consuming/_epoch_members.py": 1,  # the member id
+    "odradek/cli/_records/consuming/_epoch_members.py": 1,  # the member id
     "odradek/_registry/server.py": 1,
-    "odradek/cli/sender.py": 1,  # the first partition for records without a key
+    "odradek/cli/_records/sender.py": 1,  # the first partition for records without a key
     "odradek/cli/_remote/command.py": 1,  # the names of restored segments
     "odradek/cli/_remote/recovery.py": 1,  # the names of the pages of a rebuilt manifest
     "odradek/dev/processes.py": 1,  # free ports

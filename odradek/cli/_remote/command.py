@@ -14,17 +14,17 @@ from typing import Any, TypeVar
 import click
 from rich.filesize import decimal
 
+from odradek.cli._connection.client import F, bootstrap_option, cluster
 from odradek.cli._remote import recovery, verification
 from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import GAPS_ADVICE, Source, SourcePartition, find_topic, read_source
 from odradek.cli._remote.stores import opened, store_settings, target_settings
 from odradek.cli._remote.target import TIERED, Target, check_retention, while_closed
 from odradek.cli._remote.verification import ARCHIVED, DAMAGED, MISSING, UNLISTED, Report
-from odradek.cli.client import F, bootstrap_option, cluster
-from odradek.cli.config_texts import config_value, key_value
-from odradek.cli.option_types import Seconds
-from odradek.cli.output import is_for_people, item, note, output_option, rows, warn
-from odradek.cli.progress import ByteProgress
+from odradek.cli._terminal.config_texts import config_value, key_value
+from odradek.cli._terminal.option_types import Seconds
+from odradek.cli._terminal.output import is_for_people, item, note, output_option, rows, warn
+from odradek.cli._terminal.progress import ByteProgress
 from odradek.client._topics import BROKER_DEFAULT
 from odradek.client.errors import CommandError
 from odradek.log._remote.layout import Place, id_text

@@ -8,7 +8,7 @@ from dataclasses import replace
 import click
 
 from odradek.cli._remote.verification import clusters_in
-from odradek.cli.output import note, rows, warn
+from odradek.cli._terminal.output import note, rows, warn
 from odradek.client.errors import CommandError
 from odradek.log._remote import layout
 from odradek.log._remote.intent import accept_settings, allow_displacing, changes_of, load_intent

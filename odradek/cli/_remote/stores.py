@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
 
-from odradek.cli.config_texts import properties
+from odradek.cli._terminal.config_texts import properties
 from odradek.client.errors import CommandError
 from odradek.log._remote.opening import PATIENCE_MS, SETTING, open_store, options_in
 from odradek.log._remote.store import Store, StoreError

@@ -11,10 +11,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
+from odradek.cli._admin.topics import DYNAMIC_TOPIC_CONFIG
 from odradek.cli._remote.copying import is_copy
 from odradek.cli._remote.sources import Source
-from odradek.cli.output import warn
-from odradek.cli.topics import DYNAMIC_TOPIC_CONFIG
+from odradek.cli._terminal.output import warn
 from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client._refusals import check_code
 from odradek.client._topics import create_topic

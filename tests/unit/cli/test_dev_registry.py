@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from odradek.cli import _schemas
+from odradek.cli._schemas import command as subject
 from odradek.client.errors import CommandError
 from odradek.dev._registry_note import IDLE, RegistryNote, registry_directory
 from odradek.dev.running import RunningCluster, noted
@@ -42,7 +42,7 @@ def chosen(monkeypatch):
         clients.append((registry, os.environ.get("no_proxy")))
         raise CommandError("chosen")
 
-    monkeypatch.setattr(_schemas, "admin_of", keep)
+    monkeypatch.setattr(subject, "admin_of", keep)
     monkeypatch.setattr(decoding, "RegistryValues", keep)
     monkeypatch.setattr(table, "with_jars", lambda *_: pytest.fail("Spark would start"))
     return clients

@@ -9,8 +9,8 @@ from typing import cast
 import click
 import pytest
 
-from odradek.cli import health
-from odradek.cli.health import Disk, Finding, Lag, Limits, Picture, Severity, findings
+from odradek.cli._admin import health
+from odradek.cli._admin.health import Disk, Finding, Lag, Limits, Picture, Severity, findings
 from odradek.cli.main import odradek
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition

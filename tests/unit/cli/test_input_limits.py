@@ -9,9 +9,9 @@ import sys
 import click
 import pytest
 
-from odradek.cli import profiles
-from odradek.cli.produce_input import BadLine, LineReader, encoded, parse_json
-from odradek.cli.reassignment_files import read_topics
+from odradek.cli._connection import profiles
+from odradek.cli._records.produce_input import BadLine, LineReader, encoded, parse_json
+from odradek.cli._replicas.reassignment_files import read_topics
 from odradek.client.errors import CommandError
 from odradek.log.files.properties_text import parse_properties
 from odradek.network import text_files

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from odradek.cli.produce_input import BadLine, parse_json
+from odradek.cli._records.produce_input import BadLine, parse_json
 
 
 def parse(encode=None, **fields):

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.cli.config_texts import add_config, key_value
-from odradek.cli.latencies import Latencies
+from odradek.cli._records.latencies import Latencies
+from odradek.cli._terminal.config_texts import add_config, key_value
 from odradek.client.errors import CommandError
 
 

@@ -3,7 +3,7 @@
 from contextlib import nullcontext
 from unittest.mock import Mock
 
-from odradek.cli import log_dirs
+from odradek.cli._replicas import log_dirs
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResponse, DescribeLogDirsResult
 from tests.support.commands import run

@@ -13,8 +13,8 @@ from click.testing import CliRunner, Result
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.cli import output
-from odradek.cli.yaml_text import to_yaml
+from odradek.cli._terminal import output
+from odradek.cli._terminal.yaml_text import to_yaml
 from odradek.client.errors import CommandError
 
 PLAIN = st.recursive(

@@ -9,9 +9,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from odradek.cli.client import bootstrap_option, command_security
-from odradek.cli.output import say
-from odradek.cli.profiles import Found, bootstrap_server, find
+from odradek.cli._connection.client import bootstrap_option, command_security
+from odradek.cli._connection.profiles import Found, bootstrap_server, find
+from odradek.cli._terminal.output import say
 from odradek.client.errors import CommandError
 from odradek.dev.running import RunningCluster, noted
 from tests.support.commands import Done, run

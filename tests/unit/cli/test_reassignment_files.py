@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.cli.reassignment_files import (
+from odradek.cli._replicas.reassignment_files import (
     WantedReplicas,
     by_topic,
     read_partitions,

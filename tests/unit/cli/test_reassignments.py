@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from odradek.cli import reassignment_throttles
-from odradek.cli.reassignment_throttles import (
+from odradek.cli._replicas import reassignment_throttles
+from odradek.cli._replicas.reassignment_throttles import (
     FOLLOWER_REPLICAS,
     LEADER_REPLICAS,
     Move,
@@ -16,7 +16,7 @@ from odradek.cli.reassignment_throttles import (
     plan_moves,
     throttled_replicas,
 )
-from odradek.cli.reassignments import Ongoing, Watch, submit, wait_until_done
+from odradek.cli._replicas.reassignments import Ongoing, Watch, submit, wait_until_done
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import ConnectionFailed

@@ -11,7 +11,7 @@ from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import find_topic, read_source
 from odradek.cli._remote.stores import store_settings, target_settings
 from odradek.cli._remote.target import Target, check_retention
-from odradek.cli.progress import ByteProgress
+from odradek.cli._terminal.progress import ByteProgress
 from odradek.client.errors import CommandError
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in
 from odradek.log._remote.layout import Place, id_text, part_file

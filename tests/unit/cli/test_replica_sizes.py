@@ -2,7 +2,7 @@
 
 from unittest import mock
 
-from odradek.cli.replica_sizes import all_sizes
+from odradek.cli._replicas.replica_sizes import all_sizes
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResponse, DescribeLogDirsResult
 

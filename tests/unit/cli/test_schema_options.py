@@ -4,8 +4,8 @@ import click
 import pytest
 from confluent_kafka.schema_registry import Schema
 
-from odradek.cli.produce_input import BadLine, TextFormat, parse_json
-from odradek.cli.schema_options import decoders, decoding_options, encoders, encoding_options
+from odradek.cli._records.produce_input import BadLine, TextFormat, parse_json
+from odradek.cli._records.schema_options import decoders, decoding_options, encoders, encoding_options
 from odradek.client.errors import CommandError
 from odradek.network.http_client import basic_credentials
 from tests.support.schema_registries import folder, framed, mock_registry

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.cli import _scrub
+from odradek.cli._logs import scrub as subject
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata, TopicMetadata
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (
@@ -29,7 +29,7 @@ def scrub(monkeypatch, *words, code=ErrorCode.NONE, replicas=(0,), later=None):
     client = SimpleNamespace(
         clock=ManualClock(), metadata=lambda _: metadata, brokers=lambda: [0], call_broker=lambda *_: answers.pop(0)
     )
-    monkeypatch.setattr(_scrub, "cluster", lambda _: nullcontext(client))
+    monkeypatch.setattr(subject, "cluster", lambda _: nullcontext(client))
     return run("log", "scrub", "--wait-ms", "1000", "--bootstrap-server", "127.0.0.1:1", *words)
 
 

@@ -1,6 +1,6 @@
 """A dev cluster also takes console ports that are not bound yet."""
 
-from odradek.cli.dev import console_ports
+from odradek.cli._services.dev import console_ports
 from odradek.dev.cluster import DevCluster
 from odradek.timer.clock import ManualClock
 

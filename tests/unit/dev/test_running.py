@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.cli.profiles import Found, of_the_running_cluster
+from odradek.cli._connection.profiles import Found, of_the_running_cluster
 from odradek.client.errors import CommandError
 from odradek.dev.running import TEMPORARY_PREFIX, RunningCluster, noted, notes_directory, running_clusters
 from tests.support.paths import ROOT

@@ -7,8 +7,8 @@ import shutil
 import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.cli.produce import lines
-from odradek.cli.reassignment_files import read_reassignment, read_topics
+from odradek.cli._records.produce import lines
+from odradek.cli._replicas.reassignment_files import read_reassignment, read_topics
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network import text_files

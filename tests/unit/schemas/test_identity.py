@@ -14,8 +14,8 @@ from confluent_kafka.serialization import SerializationContext
 from odradek.broker.console.records.browse import fits, shown
 from odradek.broker.console.records.registry_values import RegistryDecoder, RegistryLookups
 from odradek.broker.console.records.schema_worker import SchemaWorker
-from odradek.cli.consuming.formats import Fields
-from odradek.cli.schema_options import decoders, decoding_options
+from odradek.cli._records.consuming.formats import Fields
+from odradek.cli._records.schema_options import decoders, decoding_options
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
 from odradek.schemas.registry import open_registry

@@ -324,7 +324,7 @@ def test_a_folder_with_invalid_subjects(tmp_path):
 WITHOUT_EXTRAS = """
 import sys
 sys.modules.update(dict.fromkeys(["pyspark", "pyarrow", "numpy", "fastavro", "google.protobuf", "fastjsonschema"]))
-import odradek.cli.schema_options
+import odradek.cli._records.schema_options
 assert not any(name.startswith("odradek.schemas") for name in sys.modules)
 from odradek.schemas.registry import Schema
 from odradek.schemas.values import UnsupportedSchemaError, ValueEncoder

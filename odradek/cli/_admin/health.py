@@ -1,0 +1,348 @@
+"""The state of a cluster as clients can see it, for ``odradek cluster health``: what is asked, and how bad it is.
+
+Everything comes over the protocol, so it works on clusters of Apache Kafka too. How far a replica is behind is the
+difference between its log end offset and the leader's; a broker tells its own to a request in the name of the debugging
+replica (-2), which need not go to the leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import IntEnum
+
+from odradek.broker.admin.configs import TOPIC_RESOURCE
+from odradek.cli._replicas.log_dirs import directories_of
+from odradek.cli._replicas.reassignments import ongoing
+from odradek.client._configs import describe_configs
+from odradek.client._damage import Damaged, damage_lines, damaged, unchecked
+from odradek.client._machines import ask_machines
+from odradek.client._offsets import DEBUGGING_REPLICA, LATEST, ask_broker
+from odradek.client._waits import summary, waits
+from odradek.client.errors import CommandError
+from odradek.log.files._salvaged import committed_in
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
+from odradek.network.client.connection import ConnectionFailed
+from odradek.network.protocol._replica_tags import MARK, HeldBack, History, OutsideReplica, carried
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.timer.plurals import counted
+
+_TIMEOUT_MS = 5_000
+# Topics of one DescribeConfigs, partitions of one ListOffsets: so that no request gets too large.
+_AT_ONCE = 1_000
+_NAMED = 5
+_FORBIDDEN = (
+    "no permission for the cluster (CLUSTER_AUTHORIZATION_FAILED); the health check requires Describe on the cluster"
+)
+_OUTSIDE = {
+    History.AHEAD: "replicas that are ahead of their leaders stay out of the ISR. To keep their records, as after a "
+    "restore of ZooKeeper, stop all brokers, run `odradek cluster mark-restored`, and start these brokers first; the "
+    "leaders' other records are then set aside. To keep the leaders' records, stop the broker and move the directory "
+    "out of log.dirs",
+    History.FOREIGN: "replicas that had no topic id and are ahead of their leaders stay out of the ISR, since they may "
+    "be of a deleted topic. Stop the broker and move the directory out of log.dirs",
+    History.MISMATCHED: "replicas have the directory of another topic of the same name, and do not serve. Stop the "
+    "broker and move the directory out of log.dirs",
+}
+
+
+class Severity(IntEnum):
+    """What a monitor makes of it; the values are the exit codes of `cluster health`."""
+
+    OK = 0
+    WARNING = 1
+    CRITICAL = 2
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """From when on something is worth a warning or worse; percentages."""
+
+    disk_warning: int
+    disk_critical: int
+    skew_warning: int
+    brokers: int = 0
+    """So many brokers have to run, and each has to know all of them."""
+    ignores_tiering: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Disk:
+    """One log directory: used part of its disk in percent (None: not told), and its error."""
+
+    broker: int
+    directory: str
+    used: int | None
+    usable_bytes: int | None
+    error: bool
+    hangs: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Lag:
+    """How many records the log end of a replica is behind the leader's."""
+
+    partition: TopicPartition
+    broker: int
+    records: int
+
+
+@dataclass(slots=True)
+class Picture:
+    """What was found."""
+
+    metadata: ClusterMetadata
+    min_isr: dict[str, int]
+    reassigning: list[TopicPartition] = field(default_factory=list)
+    disks: list[Disk] = field(default_factory=list)
+    lags: list[Lag] = field(default_factory=list)
+    silent: list[int] = field(default_factory=list)
+    """Brokers that are registered and do not answer."""
+    seen: dict[int, frozenset[int]] = field(default_factory=dict)
+    """What each broker that answers tells clients of the live brokers; one that has just started does not know all."""
+    _held_back: dict[TopicPartition, list[int]] = field(default_factory=dict)
+    """Compacted partitions that keep tombstones or markers, with the absent replicas that they wait for."""
+    tiering: dict[int, str] = field(default_factory=dict)
+    """By broker: what is wrong with its remote store or its tasks there."""
+    _damage: list[Damaged] = field(default_factory=list)
+    set_aside_bytes: dict[int, int] = field(default_factory=dict, kw_only=True)
+    """Of the `.salvaged` files, by broker that has some."""
+    committed_aside: dict[int, int] = field(default_factory=dict, kw_only=True)
+    """The committed offsets in those files, by broker that has some."""
+    _scrub_ages_ms: dict[int, int] = field(default_factory=dict)
+    """By broker: how long ago its last pass ended. Apache Kafka and earlier releases have no scrub."""
+    _unscrubbed: list[int] = field(default_factory=list)
+    """The brokers that have not checked all their logs yet."""
+    _unchecked: list[str] = field(default_factory=list)
+    _outside: list[tuple[int, OutsideReplica]] = field(default_factory=list)
+    """The replicas that stay out of the ISR because of what their directories hold, each with its broker."""
+    on_one_machine: list[TopicPartition] = field(default_factory=list, kw_only=True)
+    """The partitions with several replicas on one machine, apart from those that are being reassigned."""
+
+    @property
+    def partitions(self) -> dict[TopicPartition, PartitionMetadata]:
+        return {
+            TopicPartition(name, number): each
+            for name, topic in sorted(self.metadata.topics.items())
+            for number, each in sorted(topic.partitions.items())
+        }
+
+    @property
+    def missing(self) -> list[int]:
+        """Brokers that hold replicas and are not registered."""
+        named = {broker for each in self.partitions.values() for broker in each.replicas}
+        return sorted(named - self.metadata.brokers.keys())
+
+    @property
+    def behind(self) -> list[int]:
+        """Brokers that do not know all live brokers (yet)."""
+        known = frozenset(self.metadata.brokers).union(*self.seen.values())
+        return sorted(broker for broker, seen in self.seen.items() if seen != known)
+
+    @property
+    def offline(self) -> list[TopicPartition]:
+        return [tp for tp, each in self.partitions.items() if each.leader < 0]
+
+    @property
+    def under_replicated(self) -> list[TopicPartition]:
+        return [tp for tp, each in self.partitions.items() if len(each.isr) < len(each.replicas)]
+
+    @property
+    def under_min_isr(self) -> list[TopicPartition]:
+        """A partition with fewer replicas than min.insync.replicas asks for all that it has, as brokers do."""
+        return [
+            tp
+            for tp, each in self.partitions.items()
+            if len(each.isr) < min(self.min_isr.get(tp.topic, 1), len(each.replicas))
+        ]
+
+    @property
+    def not_preferred(self) -> list[TopicPartition]:
+        """Partitions that another than the first of their replicas leads, although that one is in sync."""
+        return [
+            tp
+            for tp, each in self.partitions.items()
+            if each.replicas and each.leader not in (-1, each.replicas[0]) and each.replicas[0] in each.isr
+        ]
+
+    @property
+    def leaders(self) -> dict[int, int]:
+        """How many partitions each live broker leads."""
+        count = dict.fromkeys(sorted(self.metadata.brokers), 0)
+        for each in self.partitions.values():
+            if each.leader in count:
+                count[each.leader] += 1
+        return count
+
+    @property
+    def largest_lag(self) -> Lag | None:
+        return max(self.lags, key=lambda lag: lag.records, default=None)
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One line of what is wrong."""
+
+    severity: Severity
+    text: str
+
+
+def look(client: ClusterClient) -> Picture:
+    """Ask everything. Raises CommandError, ApiError and OSError where nobody answers at all, or not to this user; a
+    single broker that does not answer is part of the picture."""
+    metadata = client.metadata()
+    picture = Picture(metadata, _min_isr(client, sorted(metadata.topics)))
+    if metadata.controller_id in metadata.brokers:
+        try:
+            picture.reassigning = sorted(ongoing(client))
+        except (ApiError, ConnectionFailed) as error:
+            if isinstance(error, ApiError) and error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+                raise CommandError(_FORBIDDEN) from None
+            picture.silent.append(metadata.controller_id)
+    ends: dict[TopicPartition, dict[int, int]] = {}
+    partitions = picture.partitions
+    answers = {}
+    for broker in sorted(metadata.brokers):
+        try:
+            seen = ClusterMetadata.of(client.call_broker(broker, MetadataRequest(topics=[]), _TIMEOUT_MS))
+            picture.seen[broker] = frozenset(seen.brokers)
+            picture.disks += _disks(client, broker)
+            held_back = _held_back(client, broker)
+            picture._outside += [(broker, each) for each in held_back.outside]
+            if picture.under_replicated:
+                picture._held_back |= {TopicPartition(it.topic, it.partition): it.absent for it in held_back.partitions}
+            asked = DescribeLogDirsRequest(topics=[], include_tiers=True, include_damage=True)
+            tiers = client.call_broker(broker, asked, _TIMEOUT_MS)
+            answers[broker] = tiers
+            if tiers.remote_problem:
+                picture.tiering[broker] = tiers.remote_problem
+            held = [tp for tp, each in partitions.items() if broker in each.replicas and each.leader >= 0]
+            for tp, end in _ends(client, broker, held).items():
+                ends.setdefault(tp, {})[broker] = end
+        except (ApiError, CommandError, ConnectionFailed):
+            picture.silent = sorted({*picture.silent, broker})
+    machines, moving = ask_machines(client, answers), set(picture.reassigning)
+    picture.on_one_machine = [
+        tp for tp, it in partitions.items() if tp not in moving and machines.is_shared(it.replicas)
+    ]
+    picture._damage = damaged(metadata, answers)
+    picture.set_aside_bytes = {n: sum(f.size for f in each.set_aside) for n, each in answers.items() if each.set_aside}
+    committed = {n: sum(committed_in(f.path) for f in each.set_aside) for n, each in answers.items()}
+    picture.committed_aside = {n: count for n, count in committed.items() if count}
+    picture._scrub_ages_ms = {broker: each.scrub_age_ms for broker, each in answers.items() if each.scrub_age_ms >= 0}
+    picture._unscrubbed = [n for n in sorted(metadata.brokers) if not (n in answers and answers[n].scrub_has_completed)]
+    picture._unchecked = unchecked(answers)
+    for tp, by_broker in ends.items():
+        led_to = by_broker.pop(partitions[tp].leader, None)
+        if led_to is not None:
+            picture.lags += [Lag(tp, broker, max(0, led_to - end)) for broker, end in by_broker.items()]
+    return picture
+
+
+def findings(picture: Picture, limits: Limits) -> list[Finding]:
+    """What is wrong, the worst first."""
+    found = []
+
+    def tell(severity: Severity, text: str, about: Iterable[object] = ()) -> None:
+        found.append(Finding(severity, _listing(text, about)))
+
+    if picture.metadata.controller_id not in picture.metadata.brokers:
+        tell(Severity.CRITICAL, "no controller")
+    if picture.offline:
+        tell(Severity.CRITICAL, f"{counted(len(picture.offline), 'partition')} without a leader", picture.offline)
+    for line in summary(waits(picture.metadata)):
+        tell(Severity.CRITICAL, line)
+    for is_served, line in damage_lines(picture._damage):
+        tell(Severity.CRITICAL if is_served else Severity.WARNING, line)
+    for line in picture._unchecked:
+        tell(Severity.WARNING, f"{line}; `odradek log scrub` tries again")
+    if picture.silent:
+        tell(Severity.CRITICAL, "brokers that do not respond", picture.silent)
+    offline = set(picture.offline)
+    below = [tp for tp in picture.under_min_isr if tp not in offline]
+    if below:
+        tell(Severity.CRITICAL, f"{counted(len(below), 'partition')} under min.insync.replicas", below)
+    running = len(picture.metadata.brokers)
+    if running < limits.brokers:
+        tell(Severity.CRITICAL, f"{running} of {counted(limits.brokers, 'broker')} running")
+    if picture.behind:
+        tell(Severity.WARNING, "brokers with an incomplete list of brokers", picture.behind)
+    if picture.missing:
+        tell(Severity.WARNING, "brokers that hold replicas and are not running", picture.missing)
+    if picture.under_replicated:
+        tell(
+            Severity.WARNING,
+            f"{counted(len(picture.under_replicated), 'partition')} under-replicated",
+            picture.under_replicated,
+        )
+    for history, text in _OUTSIDE.items():
+        if outside := [f"{it.directory} on broker {n}" for n, it in picture._outside if it.history == history]:
+            tell(Severity.WARNING, text, outside)
+    if held := picture._held_back:
+        absent = sorted({broker for brokers in held.values() for broker in brokers})
+        who = f"broker{'s' * (len(absent) > 1)} {', '.join(map(str, absent))}"
+        tell(Severity.WARNING, f"compaction is held back by the absent replicas of {who}", sorted(held))
+    for disk in picture.disks:
+        where = f"{disk.directory} of broker {disk.broker}"
+        if disk.hangs:
+            tell(Severity.CRITICAL, f"log directory {where} does not respond")
+        elif disk.error:
+            tell(Severity.CRITICAL, f"log directory {where} has failed")
+        elif disk.used is not None and disk.used >= limits.disk_warning:
+            severity = Severity.CRITICAL if disk.used >= limits.disk_critical else Severity.WARNING
+            tell(severity, f"disk of {where} is {disk.used} % full")
+    for broker, problem in () if limits.ignores_tiering else picture.tiering.items():
+        tell(Severity.WARNING, f"tiered storage on broker {broker}: {problem}")
+    skew = _skew(picture)
+    if skew > limits.skew_warning:
+        text = f"{skew} % of the partitions are not led by their preferred replica; run `odradek elect-leaders --all`"
+        tell(Severity.WARNING, text)
+    return sorted(found, key=lambda finding: -finding.severity)
+
+
+def _listing(text: str, about: Iterable[object]) -> str:
+    named = list(map(str, about))
+    more = f" and {len(named) - _NAMED} more" if len(named) > _NAMED else ""
+    return f"{text}: {', '.join(named[:_NAMED])}{more}" if named else text
+
+
+def _skew(picture: Picture) -> int:
+    """Percent of the partitions whose preferred leader could lead and does not."""
+    return round(100 * len(picture.not_preferred) / max(1, len(picture.partitions)))
+
+
+def _min_isr(client: ClusterClient, topics: list[str]) -> dict[str, int]:
+    found: Mapping[str, int] = {}
+    for first in range(0, len(topics), _AT_ONCE):
+        results = describe_configs(client, TOPIC_RESOURCE, topics[first : first + _AT_ONCE], ["min.insync.replicas"])
+        found = {**found, **{each.resource_name: int(entry.value) for each in results for entry in each.configs}}
+    return dict(found)
+
+
+def _disks(client: ClusterClient, broker: int) -> list[Disk]:
+    found = []
+    for result in directories_of(client, broker, {}):
+        known = result.total_bytes > 0 and result.usable_bytes >= 0
+        used = round(100 * (1 - result.usable_bytes / result.total_bytes)) if known else None
+        usable = result.usable_bytes if known else None
+        hangs = result.error_code == ErrorCode.REQUEST_TIMED_OUT
+        found.append(Disk(broker, result.log_dir, used, usable, bool(result.error_code), hangs))
+    return found
+
+
+def _held_back(client: ClusterClient, broker: int) -> HeldBack:
+    response = client.call_broker(broker, DescribeLogDirsRequest(topics=[], unknown_tags=MARK), _TIMEOUT_MS)
+    return carried(response, HeldBack) or HeldBack()
+
+
+def _ends(client: ClusterClient, broker: int, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:
+    """Log end offsets of the replicas on a broker; those that it does not tell are left out."""
+    ends: dict[TopicPartition, int] = {}
+    for first in range(0, len(partitions), _AT_ONCE):
+        wanted = dict.fromkeys(partitions[first : first + _AT_ONCE], LATEST)
+        ends |= ask_broker(client, broker, wanted, _TIMEOUT_MS, replica_id=DEBUGGING_REPLICA).found
+    return ends

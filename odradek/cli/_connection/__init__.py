@@ -1,0 +1,1 @@
+"""How a command finds its cluster, logs in, and checks that the brokers and topics it names exist."""

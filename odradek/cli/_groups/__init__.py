@@ -1,0 +1,1 @@
+"""``odradek groups``: consumer groups, share groups and their offsets."""

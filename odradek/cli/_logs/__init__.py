@@ -1,0 +1,1 @@
+"""``odradek log``: dumps and checks log files, and deals with damage."""

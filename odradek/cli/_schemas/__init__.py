@@ -1,0 +1,1 @@
+"""``odradek schemas``, and how any command finds a schema registry and reads schema files."""

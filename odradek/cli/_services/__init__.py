@@ -1,0 +1,1 @@
+"""The commands that run servers: a broker, ZooKeeper, a schema registry or a development cluster."""
