@@ -232,7 +232,7 @@ class GroupCoordinator:
 
         def complete(partition: int, done: Callable[[None], None]) -> None:
             try:
-                self._commits._complete(producer_id, {partition}, commit, markers[partition])
+                self._commits.on_marker(producer_id, {partition}, commit, markers[partition])
             finally:
                 done(None)
 
@@ -246,10 +246,10 @@ class GroupCoordinator:
         gone = frozenset(partitions)
 
         def run(partition: int) -> None:
-            groups = self.owned._groups_in(partition)
-            self.removal._remove_partitions(gone, (each for each in paced(groups) if isinstance(each, GroupBase)))
+            groups = self.owned.groups_in(partition)
+            self.removal.remove_deleted(gone, (each for each in paced(groups) if isinstance(each, GroupBase)))
             if self._share is not None:
-                self._share._check_topics([each for each in groups if isinstance(each, ShareGroup)])
+                self._share.check_topics([each for each in groups if isinstance(each, ShareGroup)])
 
         for partition in range(self.owned.partitions):
             self._lanes.submit(partition, partial(run, partition))
@@ -259,9 +259,9 @@ class GroupCoordinator:
 
         def run(partition: int) -> None:
             self._expiring.discard(partition)
-            groups = [each for each in self.owned._groups_in(partition) if isinstance(each, GroupBase)]
+            groups = [each for each in self.owned.groups_in(partition) if isinstance(each, GroupBase)]
             if groups and not self._is_blocked(partition):
-                self.removal._expire(groups)
+                self.removal.expire_in(groups)
 
         for partition in range(self.owned.partitions):
             if partition not in self._expiring:

@@ -121,7 +121,8 @@ class GroupMetadataManager:
         """Every group of a type that has committed offsets."""
         return [group for group in self.all_groups() if isinstance(group, GroupBase)]
 
-    def _groups_in(self, partition: int) -> list[Group]:
+    def groups_in(self, partition: int) -> list[Group]:
+        """The groups of one partition of the offsets topic; none if this broker does not own it."""
         with self._ownership.lock:
             owned = self._ownership.get(partition)
             return [] if owned is None else list(owned.loaded.values())

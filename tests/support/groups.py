@@ -222,10 +222,20 @@ class Coordinator:
         named = {name: value.with_topic_id(topic_id) for name, value in named.items()}
         committer = committer or Committer("g")
         if producer is None:
-            self.offsets.commit(committer, named, answer)
+            self.offsets.commit_group([(committer, named, answer)])
         else:
             self.offsets.commit_in_transaction(committer, producer, named, answer)
         return answer
+
+    def end_transaction(self, producer_id: int, commit: bool) -> None:
+        """What WriteTxnMarkers does once the producer's markers are in every partition."""
+        self.core._on_markers(producer_id, dict.fromkeys(range(PARTITIONS), lambda _: False), commit, lambda: None)
+        self.scheduler.tick()
+
+    def expire(self) -> None:
+        """Run the periodic expiry of offsets now."""
+        self.core._expire()
+        self.scheduler.tick()
 
     def committed(self, group_id: str = "g", require_stable: bool = False) -> dict[str, int | str]:
         """Offset, or name of the error, of every partition that has one."""

@@ -58,8 +58,7 @@ class Store:
 
     def end(self, producer_id, commit):
         self.log.marker(self.number, producer_id, commit=commit)
-        self.running.core.on_transaction_completed(producer_id, [self.number], commit)
-        self.running.scheduler.tick()
+        self.running.end_transaction(producer_id, commit)
 
     def recreate(self, partitions=2):
         """Replace "t" without notifying the coordinator. With 0 partitions it is only deleted."""

@@ -191,10 +191,14 @@ class OffsetCommits:
     # --- the end of a transaction ---
 
     def complete_transaction(self, producer_id: int, partitions: set[int], commit: bool) -> None:
-        """Markers of the producer were written to these partitions: its offsets there take effect or are dropped."""
-        self._complete(producer_id, partitions, commit, lambda _: False)
+        """`on_marker` for a caller that knows that the producer has not begun another transaction."""
+        self.on_marker(producer_id, partitions, commit, lambda _: False)
 
-    def _complete(self, producer_id: int, partitions: set[int], commit: bool, is_later: _IsLater) -> None:
+    def on_marker(self, producer_id: int, partitions: set[int], commit: bool, is_later: _IsLater) -> None:
+        """Markers of the producer were written to these partitions: its offsets there take effect or are dropped.
+
+        `is_later` says whether the batch at an offset came after the marker.
+        """
         with self._lock:
             open_groups = list(self._open.get(producer_id, ()))
         for group_id in open_groups:

@@ -94,20 +94,21 @@ class OffsetRemoval:
         self._meters.offset_deletions.mark(self._remove_offsets([group], lambda _: partitions))
 
     def remove_partitions(self, partitions: Collection[TopicPartition]) -> None:
-        """Partitions were deleted: their offsets go from every group.
+        """`remove_deleted` for every group."""
+        self.remove_deleted(frozenset(partitions), self._owned.groups_with_offsets())
+
+    def remove_deleted(self, among: frozenset[TopicPartition], groups: Iterable[GroupBase]) -> None:
+        """The partitions `among` were deleted: their offsets go from these groups.
 
         Offsets that were committed for a new topic of the same name stay.
         """
-        self._remove_partitions(frozenset(partitions), self._owned.groups_with_offsets())
-
-    def _remove_partitions(self, among: frozenset[TopicPartition], groups: Iterable[GroupBase]) -> None:
         unknown_test = self._topic_ids.unknown_test
         # Each test is made under the group's lock, so its metadata is at least as new as that of the commits.
         if removed := self._remove_offsets(groups, lambda group: group.offsets.matching(unknown_test(), among)):
             logger.info("removed %d offsets of %d deleted partitions", removed, len(among))
 
     def remove_if_deleted(self, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> None:
-        """Call this after a commit during which the topics may have changed: `remove_partitions` may have run first."""
+        """Call this after a commit during which the topics may have changed: `remove_deleted` may have run first."""
         gone_test = self._topic_ids.gone_test
         is_gone = gone_test()
         gone = {each for each, value in offsets.items() if value.topic_id != ZERO_UUID and is_gone(each, value)}
@@ -134,10 +135,11 @@ class OffsetRemoval:
             group.offsets.confirm()
 
     def expire(self) -> None:
-        """One round of the retention."""
-        self._expire(self._owned.groups_with_offsets())
+        """`expire_in` for every group."""
+        self.expire_in(self._owned.groups_with_offsets())
 
-    def _expire(self, groups: Collection[GroupBase]) -> None:
+    def expire_in(self, groups: Collection[GroupBase]) -> None:
+        """One round of the retention for these groups."""
         self.remove_stale(paced(groups))
         now, retention = self._clock.wall_ms(), self._config.offsets_retention_ms
 

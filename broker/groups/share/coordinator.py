@@ -88,12 +88,13 @@ class ShareGroupCoordinator:
                 self._timers.end(group, member_id)
 
     def on_topics_deleted(self) -> None:
-        """Delete the state of deleted topics, in the background."""
+        """`check_topics` for every group."""
         self._scheduler.schedule_once(
-            "delete-share-state-of-deleted-topics", lambda: self._check_topics(self._directory.all())
+            "delete-share-state-of-deleted-topics", lambda: self.check_topics(self._directory.all())
         )
 
-    def _check_topics(self, groups: list[ShareGroup]) -> None:
+    def check_topics(self, groups: list[ShareGroup]) -> None:
+        """Delete the state that these groups have for deleted topics, in the background."""
         for group in groups:
             self._upkeep.request(group)
 

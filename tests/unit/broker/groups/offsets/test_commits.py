@@ -69,18 +69,15 @@ def test_offsets_of_a_transaction_wait_for_its_end(coordinator: Coordinator, com
     assert coordinator.committed(require_stable=True) == {"t-0": "UNSTABLE_OFFSET_COMMIT"}
     batch = coordinator.log.batches[coordinator.owned.partition_of("g")][-1]
     assert (batch.is_transactional, batch.producer_id, batch.producer_epoch, batch.base_sequence) == (True, 7, 0, 0)
-    coordinator.core.on_transaction_completed(7, [0, 1, 2], commit)
-    coordinator.scheduler.tick()
+    coordinator.end_transaction(7, commit)
     assert coordinator.committed(require_stable=True) == ({"t-0": 2, "t-1": 3} if commit else {"t-0": 1})
-    coordinator.core.on_transaction_completed(7, [0, 1, 2], commit)
-    coordinator.scheduler.tick()
+    coordinator.end_transaction(7, commit)
 
 
 def test_a_plain_commit_after_that_of_an_open_transaction_wins(coordinator: Coordinator) -> None:
     coordinator.commit({"t-0": 2}, producer=PRODUCER)
     coordinator.commit({"t-0": 9})
-    coordinator.core.on_transaction_completed(7, [0, 1, 2], True)
-    coordinator.scheduler.tick()
+    coordinator.end_transaction(7, True)
     assert coordinator.committed() == {"t-0": 9}
 
 
@@ -90,8 +87,7 @@ def test_a_failed_transactional_append_leaves_nothing_pending(coordinator: Coord
     coordinator.log.error = E.NONE
     coordinator.commit({"t-0": 1})
     assert coordinator.committed(require_stable=True) == {"t-0": 1}
-    coordinator.core.on_transaction_completed(7, [0, 1, 2], True)
-    coordinator.scheduler.tick()
+    coordinator.end_transaction(7, True)
     assert coordinator.committed() == {"t-0": 1}
 
 

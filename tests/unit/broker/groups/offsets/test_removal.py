@@ -110,7 +110,7 @@ def test_with_kafka4_a_group_outlives_its_last_offset_until_the_next_expiry(dele
     store.commit(500)
     getattr(store, deletion)()
     assert store.running.state() == ("Empty" if has_kafka4 else "Dead")
-    store.running.core.removal.expire()
+    store.running.expire()
     assert store.running.state() == "Dead"
 
 
@@ -139,7 +139,7 @@ def test_rounds_of_the_expiry_do_not_pile_up_behind_work_that_hangs(monkeypatch)
     store.running.core._lanes._unfinished[store.number] = lane = deque([lambda: None])
     store.running.advance(20 * HOUR, HOUR)
     assert len(lane) == 2
-    monkeypatch.setattr(store.running.core.removal, "_expire", rounds.append)
+    monkeypatch.setattr(store.running.core.removal, "expire_in", rounds.append)
     store.running.core._lanes._schedule(store.number, lane)
     store.running.advance(HOUR, HOUR)
     assert len(rounds) == 2

@@ -109,8 +109,7 @@ def test_open_transactions_survive_a_move() -> None:
             first.log.marker(first.owned.partition_of("g"), producer_id, commit=commit)
     second = Coordinator(first.log, first.clock)
     assert second.committed() == {"t-0": 1, "t-1": 5}
-    second.core.on_transaction_completed(3, [0, 1, 2], True)
-    second.scheduler.tick()
+    second.end_transaction(3, True)
     assert second.committed() == {"t-0": 1, "t-1": 5, "t-3": 5}
 
 

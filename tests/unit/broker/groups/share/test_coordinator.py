@@ -166,7 +166,7 @@ def test_a_topic_that_was_recreated_unnoticed_gets_new_state(shares):
 
 
 def test_a_share_group_does_not_expire(emptied):
-    emptied.core.removal.expire()
+    emptied.expire()
     assert emptied.share.describe("g").state == "Empty"
 
 
