@@ -67,6 +67,23 @@ def test_a_heartbeat_that_changes_nothing_writes_nothing(coordinator: Coordinato
     assert len(coordinator.log.entries()) == before
 
 
+@pytest.mark.parametrize("change", ["gains", "loses"])
+def test_an_assignment_whose_response_was_lost_is_sent_again_for_a_full_request(
+    coordinator: Coordinator, change: str
+) -> None:
+    """As in Kafka, the coordinator sends a change once, and a client sends all fields after a failed heartbeat."""
+    member = Client(coordinator, "a", "t")
+    member.join()
+    if change == "gains":
+        coordinator.topics.set("t", 6)
+    else:
+        Client(coordinator, "b", "t").join()
+    lost = member.send(member.epoch).value.assignment
+    assert len(lost) == (6 if change == "gains" else 2)
+    assert member.send(member.epoch, owned=member.owned).value.assignment is None
+    assert member.beat(rebalance_timeout_ms=5_000, topics=member.topics).assignment == lost
+
+
 def test_the_next_coordinator_knows_the_same(coordinator: Coordinator) -> None:
     coordinator.topics.set("extra-1", 2)
     members = [
@@ -176,9 +193,7 @@ def test_offsets_of_a_transaction(coordinator: Coordinator) -> None:
         (error,) = coordinator.commit({"t-0": 1}, committer, producer).value.values()
         assert error is E.NONE
     assert coordinator.committed(require_stable=True) == {}
-    partition = coordinator.owned.partition_of("g")
-    coordinator.core.on_transaction_completed(7, [partition], True)
-    coordinator.scheduler.tick()
+    coordinator.end_transaction(7, True)
     assert coordinator.committed(require_stable=True) == {"t-0": 1}
 
 
@@ -381,10 +396,10 @@ def test_offsets_of_topics_that_nobody_reads_expire(coordinator: Coordinator) ->
     week = 7 * 24 * 3_600_000
     coordinator.clock.advance(week)
     member.beat()
-    coordinator.core.removal.expire()
+    coordinator.expire()
     assert coordinator.committed() == {"t-0": 1}
     member.leave()
-    coordinator.core.removal.expire()
+    coordinator.expire()
     assert coordinator.owned.all_groups() == []
     assert live_keys(coordinator.log) == set()
 
