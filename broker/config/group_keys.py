@@ -37,7 +37,7 @@ _DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
 
 def group_defaults(config: KafkaConfig) -> dict[str, int]:
     """What applies to a group without overrides, in ms."""
-    return {name: config.get_int(f"group.{name}") for name in GROUP_KEYS}
+    return {name: group_default(key, config) for name, key in GROUP_KEYS.items()}
 
 
 def group_default(key: ConfigKey, config: KafkaConfig) -> Any:

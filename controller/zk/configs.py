@@ -40,6 +40,12 @@ def without_conflict(attempt: Callable[[], _T]) -> _T:
     return attempt()
 
 
+def _notification(entity_path: str) -> tuple[str, bytes]:
+    """The prefix and the data of the sequential znode that tells all brokers to read an entity's config again."""
+    changes = paths.config_changes(entity_path.partition("/")[0])
+    return f"{changes}/{paths.CONFIG_CHANGE_PREFIX}", encode_config_change(entity_path)
+
+
 class ConfigZnodes(ControllerZnodes):
     """Typed access to `/config`. An entity path is like `topics/t`, `brokers/1`, `users/alice/clients/app`.
 
@@ -90,8 +96,7 @@ class ConfigZnodes(ControllerZnodes):
         """
         entity_type, _, name = entity_path.partition("/")
         also: list[WriteOp] = [Check(paths.topic(name), ANY_VERSION)] if entity_type == paths.TOPIC_CONFIG else []
-        prefix = f"{paths.config_changes(entity_type)}/{paths.CONFIG_CHANGE_PREFIX}"
-        also.append(Create(prefix, encode_config_change(entity_path), sequential=True))
+        also.append(Create(*_notification(entity_path), sequential=True))
         data = encode_config(config) if config or entity_type not in _REMOVABLE else None
         self._write(paths.config_entity(entity_path), data, version, also, needs_controller)
         if data is None and entity_path.count("/") == 3:
@@ -155,8 +160,7 @@ class ConfigZnodes(ControllerZnodes):
 
     def create_config_change(self, entity_path: str) -> None:
         """Tell all brokers to read the config of an entity again."""
-        changes = paths.config_changes(entity_path.partition("/")[0])
-        self.create_sequential(f"{changes}/{paths.CONFIG_CHANGE_PREFIX}", encode_config_change(entity_path))
+        self.create_sequential(*_notification(entity_path))
 
     def config_change_names(self) -> list[str]:
         """Names of all config change notifications. Arms the child watch if a handler is registered."""

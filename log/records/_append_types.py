@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
 from odradek.log.records._budget import TooCostlyError
-from odradek.log.records._traits import NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REFUSED
+from odradek.log.records._traits import CONTROL, NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REBUILT, REFUSED, TRANSACTIONAL
 from odradek.log.records.batch import CREATE_TIME, LOG_APPEND_TIME, NO_TIMESTAMP, Buffer, RecordBatch
 
 
@@ -88,12 +88,10 @@ class UpConverted:
 
     def numbered(self, next_offset: int, leader_epoch: int, now_ms: int) -> ValidatedRecords:
         """With what only the moment of the append tells."""
-        batch = RecordBatch(self.batch)
+        checked = as_checked(self.batch, Rebuilt(self.source_codec, len(self), self.conversion))
+        batch = checked.stamped(now_ms)
         batch.assign(next_offset, leader_epoch)
-        append_ms = NO_TIMESTAMP
-        if batch.timestamp_type == LOG_APPEND_TIME:
-            append_ms = now_ms
-            batch.set_max_timestamp(LOG_APPEND_TIME, now_ms)
+        append_ms = now_ms if checked.traits & NEEDS_APPEND_TIME else NO_TIMESTAMP
         return ValidatedRecords(batch.view, batch, self.source_codec, append_ms, True, self.conversion)
 
 
@@ -141,6 +139,18 @@ class CheckedBatch(NamedTuple):
         elif self.traits & NEEDS_CREATE_TIME:
             batch.set_max_timestamp(CREATE_TIME, self.max_timestamp)
         return batch
+
+
+def as_checked(data: bytearray, rebuilt: Rebuilt) -> CheckedBatch:
+    """A batch that was built for a topic. One of type LogAppendTime gets its time again when it is appended."""
+    batch = RecordBatch(data)
+    traits = batch.attributes & (TRANSACTIONAL | CONTROL) | REBUILT
+    if batch.timestamp_type == LOG_APPEND_TIME:
+        traits |= NEEDS_APPEND_TIME
+    return CheckedBatch(
+        data, traits, batch.last_offset_delta, batch.max_timestamp, batch.producer_id, batch.producer_epoch,
+        batch.base_sequence, rebuilt.conversion.memory_bytes, batch.max_timestamp, rebuilt,
+    )  # fmt: skip
 
 
 def refused(records: Buffer | UpConverted, error: Exception) -> CheckedBatch:

@@ -11,9 +11,9 @@ from typing import Any, Final, NoReturn
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import InvalidRecordError, InvalidTimestampError, LogError, RecordFault, RecordTooLargeError
 from odradek.log.records import _traits
-from odradek.log.records._append_types import AppendOrigin, CheckedBatch, Rebuilt, UpConverted
+from odradek.log.records._append_types import AppendOrigin, CheckedBatch, Rebuilt, UpConverted, as_checked
 from odradek.log.records._budget import Budget
-from odradek.log.records._rebuilding import as_checked, rebuild, up_convert
+from odradek.log.records._rebuilding import rebuild, up_convert
 from odradek.log.records._record_checks import check_record, raise_record_errors, timestamps_pass
 from odradek.log.records._summary import scan
 from odradek.log.records.batch import CREATE_TIME, HEADER_SIZE, LOG_APPEND_TIME, Buffer, RecordBatch

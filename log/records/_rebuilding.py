@@ -7,11 +7,10 @@ from typing import Final
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import InvalidRecordError, InvalidTimestampError, RecordError, RecordTooLargeError
-from odradek.log.records._append_types import CheckedBatch, Conversion, Rebuilt
+from odradek.log.records._append_types import CheckedBatch, Conversion, Rebuilt, as_checked
 from odradek.log.records._budget import Budget
 from odradek.log.records._record_checks import check_record, raise_record_errors
-from odradek.log.records._traits import CONTROL, NEEDS_APPEND_TIME, REBUILT, TRANSACTIONAL
-from odradek.log.records.batch import CREATE_TIME, HEADER_SIZE, LOG_APPEND_TIME, RecordBatch
+from odradek.log.records.batch import CREATE_TIME, HEADER_SIZE, RecordBatch
 from odradek.log.records.compression import Codec, codec_for, codec_named
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import BatchBuilder, Record, iter_records
@@ -25,18 +24,6 @@ _DEFAULTS: Final = LogConfig()
 
 def target_codec(source: int, config: LogConfig) -> Codec:
     return codec_for(source) if config.compression_type == "producer" else codec_named(config.compression_type)
-
-
-def as_checked(data: bytearray, rebuilt: Rebuilt) -> CheckedBatch:
-    """A batch that was built for a topic. One of type LogAppendTime gets its time again when it is appended."""
-    batch = RecordBatch(data)
-    traits = batch.attributes & (TRANSACTIONAL | CONTROL) | REBUILT
-    if batch.timestamp_type == LOG_APPEND_TIME:
-        traits |= NEEDS_APPEND_TIME
-    return CheckedBatch(
-        data, traits, batch.last_offset_delta, batch.max_timestamp, batch.producer_id, batch.producer_epoch,
-        batch.base_sequence, rebuilt.conversion.memory_bytes, batch.max_timestamp, rebuilt,
-    )  # fmt: skip
 
 
 def rebuild(

@@ -14,7 +14,7 @@ from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.fields import NEVER, Buffer
 from odradek.network.protocol.message import Message, Response, gather
-from odradek.network.protocol.primitives import decode_unknown_tags, encode_tags, records_size
+from odradek.network.protocol.primitives import as_buffer, decode_unknown_tags, encode_tags, records_size
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Part
@@ -180,9 +180,7 @@ def encode_response_parts(header: RequestHeader, message: Message) -> list[Part]
 
 def encode_response(header: RequestHeader, message: Message) -> bytes:
     """The whole frame of the answer to `header` as bytes; file ranges are read."""
-    body = message.encode(header.api_version)
-    tagged = header.api_version >= _HEADER_1_FROM[header.api_key]
-    return (_FRAME_1 if tagged else _FRAME_0)(len(body) + 4 + tagged, header.correlation_id) + body
+    return b"".join(map(as_buffer, encode_response_parts(header, message)))
 
 
 def decode_response(header: RequestHeader, frame: Buffer) -> Response:
