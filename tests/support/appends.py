@@ -1,0 +1,32 @@
+"""A leader's appends to a log or a partition, made with a `Run` as the broker makes them."""
+
+from odradek.log.partition._leader_appends import Run, flush_run, is_flush_due, write_run
+from odradek.log.records.validation import AppendOrigin
+
+
+def append_run(log, batches, leader_epoch, origin=AppendOrigin.CLIENT, guards=(), transaction_versions=()):
+    """Append batches together. The senders of the returned run are their indexes, and errors are not raised."""
+    run = Run(origin, lambda _: False)
+    run.guards, run.transaction_versions = dict(enumerate(guards)), dict(enumerate(transaction_versions))
+    run.add(enumerate(batches), log)
+    write_run(log, run, run.batches, leader_epoch)
+    if is_flush_due(log):
+        flush_run(log, run)
+    return run
+
+
+def append_as_leader(
+    log, records, leader_epoch, origin=AppendOrigin.CLIENT, verification_guard=None, transaction_version=0
+):
+    """Append one batch, and return its `LogAppendInfo` or raise its error."""
+    run = append_run(log, [records], leader_epoch, origin, [verification_guard], [transaction_version])
+    return run.info(0, leader_epoch)
+
+
+def append_to_partition(partition, records, origin=AppendOrigin.CLIENT, acks=1):
+    """Append one batch, or raise its error. Returns whether the high watermark moved."""
+    run = Run(origin, lambda _: acks == -1)
+    run.add([(0, records)], partition._led_log())
+    moved = partition._append_run(run)
+    run.info(0)
+    return moved
