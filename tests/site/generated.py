@@ -95,6 +95,19 @@ def python_page() -> str:
 Written by `python -m tests.site.generated`; do not edit.
 [Getting started in Python](../start/python.md) is the tutorial.
 
+## Names for users
+
+Your code can build on:
+
+- The names on this page.
+- `Operation` and `ResourceType` of `odradek.broker.security.authorization`, for
+  [custom authorizers](../security/acls.md#custom-authorizers).
+- `AccessToken` of `odradek.network.oauth.access_token`, for a `sasl.login.callback.handler.class`.
+- The functions and classes of `odradek.spark_jobs` that the manual's examples import.
+
+All other names are Odradek's own parts. Those that a release had keep working, but they are not documented for use.
+A name that begins with an underscore, or is in a module or package that does, can change in any release.
+
 ## `odradek.Cluster`
 
 ```python
