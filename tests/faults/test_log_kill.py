@@ -52,7 +52,7 @@ def open_manager(directory: str, flush_messages: int) -> tuple[LogManager, Backg
 
 CHILD = """
 import sys
-from odradek.log.partition.appends import append_as_leader
+from tests.support.appends import append_as_leader
 from odradek.log.records.record import Record
 from tests.support.batches import build_batch
 from odradek.timer.clock import SystemClock

@@ -17,7 +17,6 @@ from confluent_kafka import TopicPartition as ClientPartition
 from odradek.log.config import LogConfig
 from odradek.log.files.meta_properties import read_meta_properties
 from odradek.log.management.manager import LogManager
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import Record, iter_records
@@ -27,6 +26,7 @@ from odradek.timer.chance import SystemChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import BackgroundScheduler
 from tests.reference.kafka import require, run_tool
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 from tests.support.cluster import Broker, Cluster
 from tests.support.until_end import until_end

@@ -14,7 +14,6 @@ import pytest
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.config import LogConfig
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import encode_message, encode_wrapper
@@ -24,6 +23,7 @@ from odradek.log.tools.dump import DumpOptions, dump_file, format_item
 from odradek.timer.clock import ManualClock
 from tests.reference.kafka import run_tool
 from tests.support import histories
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 from tests.unit.log.harness import Harness
 

@@ -33,7 +33,6 @@ from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager
 from odradek.log.management.manager_settings import LogManagerSettings
 from odradek.log.partition.fetch_data import FetchIsolation
-from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages import fetch as messages
@@ -43,6 +42,7 @@ from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.simulation.controller_model import TOPIC_ID, TP, ControllerModel
 from tests.simulation.invariants import Invariant, InvariantBroken
+from tests.support.appends import append_to_partition
 from tests.unit.log.harness import batch, contents
 
 Answer = tuple[Callable[[AlterPartitionResponse], None], AlterPartitionResponse]
@@ -335,7 +335,7 @@ class Replicas:
         if partition is not None and partition.is_leader:
             for _ in range(self.rng.randint(1, 3)):
                 self._value += 1
-                partition.append_as_leader(batch(b"%d" % self._value), AppendOrigin.CLIENT, 1)
+                append_to_partition(partition, batch(b"%d" % self._value))
 
     def _deliver(self, node: Node) -> None:
         if node.up and not node.cut_off and node.inbox:

@@ -11,7 +11,7 @@ import pytest
 from odradek.log.config import LogConfig
 from odradek.log.files.segment import LogSegment
 from odradek.log.management.loader import LoadOptions, open_log
-from odradek.log.partition.appends import LogAppendInfo, append_as_leader
+from odradek.log.partition._leader_appends import LogAppendInfo
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
@@ -21,6 +21,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 from tests.support.platforms import path_of
 

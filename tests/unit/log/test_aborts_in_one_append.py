@@ -5,8 +5,9 @@ from random import Random
 import pytest
 
 from odradek.log.files.txn_index import ENTRY
-from odradek.log.partition.appends import append_as_follower, append_as_leader
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.records.record import ControlType
+from tests.support.appends import append_as_leader
 from tests.support.memory_store import MemoryStore
 from tests.unit.log.harness import batch, end_transaction
 from tests.unit.log.remote.replicas import Replica
@@ -46,7 +47,7 @@ def spans(transactions):
 def test_a_follower_that_catches_up_writes_its_leaders_transaction_index(tmp_path, seed):
     leader = leader_of_short_transactions(tmp_path / "leader", seed)
     follower = Replica(tmp_path / "follower", MemoryStore(), leader.log.config)
-    append_as_follower(follower.log, leader.log.read(0, 1 << 20).records.read())
+    append_unflushed(follower.log, leader.log.read(0, 1 << 20).records.read())
     assert follower.log.active_segment.txn_index.entries() == leader.log.active_segment.txn_index.entries()
 
 

@@ -19,13 +19,13 @@ from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.plan import group_segments, plan_cleaning
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogCleaningAbortedError, LogError
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.validation import AppendOrigin
 from odradek.timer.clock import ManualClock
 from tests import sized
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch, iter_batches
 from tests.unit.log.golden import LOGS
 from tests.unit.log.harness import TP, Harness, contents

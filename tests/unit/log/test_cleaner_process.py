@@ -19,12 +19,12 @@ from odradek.log.cleaner.plan import CleaningPlan, plan_cleaning
 from odradek.log.cleaner.process import MIN_BYTES, CleaningProcess, CleaningProcessDiedError
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogCleaningAbortedError
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.compression import Codec
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.validation import AppendOrigin
 from odradek.timer.clock import ManualClock
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch, iter_batches
 from tests.unit.log.harness import TP, Harness
 

@@ -18,12 +18,12 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from odradek.log.cleaner.cleaner_threads import LogCleaner
 from odradek.log.config import LogConfig
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.validation import AppendOrigin, check_for_follower
 from tests import sized
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 from tests.unit.log.harness import Harness
 

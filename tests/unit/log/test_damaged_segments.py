@@ -8,7 +8,7 @@ import pytest
 from odradek.broker.coordinator.internal_topic import read_batches
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.segment import LogSegment
-from odradek.log.partition.truncation import truncate_to
+from odradek.log.partition._cuts import cut_tail
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, iter_records
@@ -154,7 +154,7 @@ def test_cuts_under_a_reader_are_no_damage(log, monkeypatch, cuts):
             return search(segment, offset)
         with monkeypatch.context() as patch:
             patch.setattr(LogSegment, "translate_offset", search)
-            truncate_to(log, ends.pop())
+            cut_tail(log, ends.pop())
         raise CorruptRecordError("the file ends early")
 
     monkeypatch.setattr(LogSegment, "translate_offset", search_during_a_cut)

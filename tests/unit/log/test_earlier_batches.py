@@ -8,14 +8,16 @@ import pytest
 
 from odradek.log.errors import OutOfOrderSequenceError
 from odradek.log.partition import _leader_appends
-from odradek.log.partition.appends import LogAppendInfo, append_as_follower, append_as_leader
+from odradek.log.partition._cuts import cut_tail
+from odradek.log.partition._leader_appends import LogAppendInfo
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.truncation import truncate_to
 from odradek.log.producers import earlier_batches
 from odradek.log.producers.earlier_batches import MAX_INDEX_ENTRIES
 from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
+from tests.support.appends import append_as_leader
 from tests.unit.log.harness import Harness, append, batch, segment_bases
 
 
@@ -113,7 +115,7 @@ def test_after_a_truncation(harness: Harness) -> None:
         produce(log, sequence)
     log.roll()
     produce(log, 6)
-    truncate_to(log, 6)
+    cut_tail(log, 6)
     assert known(log, range(6)) == [5, 4, 3, 2, 1, None]
     assert produce(log, 6).first_offset == 6
 
@@ -138,7 +140,7 @@ def test_what_a_follower_was_brought_at_once(harness: Harness, monkeypatch: pyte
     for sequence in range(8):
         produce(leader, sequence)
     log = harness.open()
-    append_as_follower(log, Path(leader.active_segment.path).read_bytes())
+    append_unflushed(log, Path(leader.active_segment.path).read_bytes())
     log = restarted(harness, log)
     assert known(log, range(8)) == [7, 6, 5, 4, 3, None, None, None]
     monkeypatch.setattr(earlier_batches, "MAX_BATCHES", 6)

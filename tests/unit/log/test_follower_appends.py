@@ -6,13 +6,13 @@ import pytest
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
-from odradek.log.partition import appends
-from odradek.log.partition.follower_appends import append_as_follower, append_continuation
+from odradek.log.partition.follower_appends import append_continuation, append_unflushed
 from odradek.log.producers.producer_state import ProducerAppendInfo
 from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from tests import sized
+from tests.support.appends import append_as_leader
 from tests.unit.log.harness import Harness, batch
 
 T0 = 1_700_000_000_000
@@ -29,19 +29,19 @@ def write(leader, random, positions, leader_epoch):
     producer, timestamp = random.randrange(-1, 4), T0 + random.randrange(1000)
     values = [b"v" * random.randrange(80)] * random.choice((1, 1, 3))
     if producer < 0:
-        appends.append_as_leader(leader, batch(*values, timestamp=timestamp), leader_epoch)
+        append_as_leader(leader, batch(*values, timestamp=timestamp), leader_epoch)
         return
     epoch, sequence = positions.get(producer, (0, MAX_INT32 - 20))
     if random.random() < 0.15 and producer >= 2 and producer in positions:
         marker = EndTxnMarker(random.choice((ControlType.ABORT, ControlType.COMMIT)), 0)
         records = build_end_txn_marker(producer, epoch, marker, timestamp)
-        appends.append_as_leader(leader, records, leader_epoch, AppendOrigin.COORDINATOR)
+        append_as_leader(leader, records, leader_epoch, AppendOrigin.COORDINATOR)
         return
     if random.random() < 0.03:
         epoch, sequence = epoch + 1, 0
     options = {"producer_id": producer, "producer_epoch": epoch, "base_sequence": sequence}
     records = batch(*values, timestamp=timestamp, transactional=producer >= 2, **options)
-    appends.append_as_leader(leader, records, leader_epoch)
+    append_as_leader(leader, records, leader_epoch)
     positions[producer] = epoch, (sequence + len(values)) & MAX_INT32
 
 
@@ -64,10 +64,10 @@ def test_a_follower_has_what_its_leader_has(tmp_path, seed):
             if len(data) > 61 and len(data) >= 12 + int.from_bytes(data[8:12]) and random.random() < 0.1:
                 data[61] ^= 1
                 with pytest.raises(CorruptRecordError):
-                    append_as_follower(follower, data)
+                    append_unflushed(follower, data)
                 assert follower.log_end_offset == end
             else:
-                assert append_as_follower(follower, data).message_count == follower.log_end_offset - end
+                assert append_unflushed(follower, data).message_count == follower.log_end_offset - end
         assert state(follower) == state(leader)
     assert state(follower)[3]
 
@@ -76,8 +76,8 @@ def test_batches_inside_a_transaction_are_only_remembered(tmp_path, monkeypatch)
     leader, follower = open_log(tmp_path / "leader"), open_log(tmp_path / "follower")
     for sequence in range(4):
         records = batch(b"v", producer_id=1, producer_epoch=0, base_sequence=sequence, transactional=True)
-        appends.append_as_leader(leader, records, 0)
-    append_as_follower(follower, leader.read(0, len(records)).records.read())
+        append_as_leader(leader, records, 0)
+    append_unflushed(follower, leader.read(0, len(records)).records.read())
     monkeypatch.setattr(ProducerAppendInfo, "append", None)
     assert append_continuation(follower, leader.read(2, 9000).records.read()) is None
     assert append_continuation(follower, leader.read(1, 9000).records.read()).last_offset == 3

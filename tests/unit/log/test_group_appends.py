@@ -10,16 +10,17 @@ import pytest
 from odradek.log.config import LogConfig
 from odradek.log.errors import StorageError
 from odradek.log.files import file_records
-from odradek.log.partition import appends
-from odradek.log.partition.appends import MAX_BATCHES_PER_WRITE, Append, append_group
+from odradek.log.partition._cuts import cut_tail
+from odradek.log.partition._leader_appends import MAX_BATCHES_PER_WRITE, Run, write_run
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
-from odradek.log.partition.truncation import truncate_to
 from odradek.log.producers.producer_state import ProducerStateManager
 from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.compression import Codec
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from tests import sized
+from tests.support.appends import append_as_leader, append_run
 from tests.unit.log.harness import Harness, append, batch, contents, segment_bases
 
 CLIENT, COORDINATOR = AppendOrigin.CLIENT, AppendOrigin.COORDINATOR
@@ -94,6 +95,10 @@ def outcome_of(work):
         return type(error), str(error)
 
 
+def outcomes_of(run, epoch):
+    return [outcome_of(partial(run.info, sender, epoch)) for sender in run.batches]
+
+
 @pytest.mark.parametrize("seed", sized.seeds(18))
 def test_a_group_has_the_outcomes_and_the_bytes_of_its_batches_one_by_one(tmp_path, seed, writes):
     config, producers = CONFIGS[seed % len(CONFIGS)], Producers(seed)
@@ -101,10 +106,10 @@ def test_a_group_has_the_outcomes_and_the_bytes_of_its_batches_one_by_one(tmp_pa
     successes = shared = 0
     for turn in range(40):
         epoch, batches = turn // 15, [producers.batch() for _ in range(producers.random.randrange(1, 12))]
-        expected = [outcome_of(lambda: appends.append_as_leader(alone, each, epoch)) for each in batches]  # noqa: B023
-        group, before = [Append(each, False) for each in batches], len(writes)
-        append_group(grouped, group, epoch, CLIENT)
-        assert [outcome_of(lambda: each.info(0, epoch)) for each in group] == expected  # noqa: B023
+        expected = [outcome_of(lambda: append_as_leader(alone, each, epoch)) for each in batches]  # noqa: B023
+        before = len(writes)
+        run = append_run(grouped, batches, epoch)
+        assert outcomes_of(run, epoch) == expected
         written = sum(not isinstance(each, tuple) and not each.duplicate for each in expected)
         successes, shared = successes + written, shared + written - (len(writes) - before)
     assert stored(grouped) == stored(alone)
@@ -123,7 +128,7 @@ def test_the_window_changes_nothing_whatever_happens_between_appends(tmp_path, s
     events = [
         lambda log, drawn: log.update_config(CONFIGS[drawn % len(CONFIGS)]),
         lambda log, drawn: log.update_config(LogConfig(index_interval_bytes=drawn % 3)),
-        lambda log, drawn: truncate_to(log, max(0, log.log_end_offset - drawn % 5)),
+        lambda log, drawn: cut_tail(log, max(0, log.log_end_offset - drawn % 5)),
         lambda log, drawn: log.leader_epoch_cache.truncate_from_end(0),
         lambda log, drawn: log.roll(),
     ]
@@ -134,7 +139,7 @@ def test_the_window_changes_nothing_whatever_happens_between_appends(tmp_path, s
                 event(log, drawn)
         data, epoch = producers.batch(), turn // 100
         closed.active_segment.close_window()
-        first, second = (outcome_of(partial(appends.append_as_leader, log, data, epoch)) for log in logs)
+        first, second = (outcome_of(partial(append_as_leader, log, data, epoch)) for log in logs)
         assert first == second
         assert kept.leader_epoch_cache.entries == closed.leader_epoch_cache.entries
     assert stored(kept) == stored(closed)
@@ -145,16 +150,17 @@ def test_a_hundred_producers_share_one_write(tmp_path, writes):
 
     def group(sequence):
         return [
-            Append(bytes(batch(b"v", producer_id=producer, producer_epoch=0, base_sequence=sequence)), False)
+            bytes(batch(b"v", producer_id=producer, producer_epoch=0, base_sequence=sequence))
             for producer in range(100)
         ]
 
-    append_group(log, group(0), 0, CLIENT)
+    append_run(log, group(0), 0)
     writes.clear()
     second = group(1)
-    assert append_group(log, second, 0, CLIENT) == 100 * len(second[0].records)
-    assert writes == [100 * len(second[0].records)]
-    assert [each.first_offset for each in second] == list(range(100, 200))
+    run = append_run(log, second, 0)
+    assert (run.size, run.aside) == (100 * len(second[0]), {})
+    assert writes == [100 * len(second[0])]
+    assert [run.offsets[sender] for sender in range(100)] == list(range(100, 200))
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -166,11 +172,11 @@ def test_markers_share_a_write_up_to_an_abort_and_leave_what_they_leave_one_by_o
     for log in logs:
         for producer in range(12):
             data = batch(b"v", producer_id=producer, producer_epoch=0, base_sequence=0, transactional=True)
-            appends.append_as_leader(log, data, 0, COORDINATOR)
+            append_as_leader(log, data, 0, COORDINATOR)
     for marker in markers:
-        appends.append_as_leader(alone, marker, 0, COORDINATOR)
+        append_as_leader(alone, marker, 0, COORDINATOR)
     writes.clear()
-    append_group(grouped, [Append(marker, False) for marker in markers], 0, COORDINATOR)
+    append_run(grouped, markers, 0, COORDINATOR)
     assert len(writes) == 1 + sum(how is ABORT for _, how in ended[:-1])
     for log in logs:
         log.update_high_watermark(log.log_end_offset)
@@ -209,10 +215,11 @@ def test_a_transaction_that_continues_its_sequence_opens_as_after_all_checks(tmp
     for _ in range(150):
         drawn, found = [draw(producer) for producer in random.sample(range(5), 3)], []
         for number, log in enumerate(logs):
-            group = [Append(data, False, guard=guards[number]) for data, guards in drawn]
-            append_group(log, [each for each in group if not RecordBatch(each.records).is_control], 0, CLIENT)
-            append_group(log, [each for each in group if RecordBatch(each.records).is_control], 0, COORDINATOR)
-            outcomes = [outcome_of(partial(each.info, 0, 0)) for each in group]
+            outcomes = []
+            for origin in (CLIENT, COORDINATOR):
+                group = [each for each in drawn if RecordBatch(each[0]).is_control == (origin is COORDINATOR)]
+                run = append_run(log, [data for data, _ in group], 0, origin, [guards[number] for _, guards in group])
+                outcomes += outcomes_of(run, 0)
             encoded = [entry.encoded for entry in log.producers.entries()]
             found.append(
                 (outcomes, encoded, log.producers.first_unstable_offset, list(log.producers._verifications or ()))
@@ -227,7 +234,7 @@ def test_a_write_holds_a_bounded_number_of_batches(tmp_path, writes):
     log = Harness(tmp_path, LogConfig()).open()
     append(log, b"first")
     one = bytes(batch(b"v"))
-    append_group(log, [Append(one, False) for _ in range(MAX_BATCHES_PER_WRITE + 1)], 0, CLIENT)
+    append_run(log, [one] * (MAX_BATCHES_PER_WRITE + 1), 0)
     assert writes[1:] == [MAX_BATCHES_PER_WRITE * len(one), len(one)]
 
 
@@ -240,9 +247,8 @@ def test_a_failed_write_fails_its_batches_and_changes_no_producer(tmp_path, monk
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     monkeypatch.setattr(file_records, "pwrite_fully", full)
-    group = [Append(batch(b"a"), False), Append(batch(b"b", producer_id=7, producer_epoch=0, base_sequence=1), False)]
-    assert append_group(log, group, 0, CLIENT) == -1
-    assert [type(each.outcome) for each in group] == [StorageError, StorageError]
+    run = append_run(log, [batch(b"a"), batch(b"b", producer_id=7, producer_epoch=0, base_sequence=1)], 0)
+    assert [type(run.aside[sender]) for sender in run.batches] == [StorageError, StorageError]
     assert (log.log_end_offset, log.producers.last_entry(7).last_sequence, len(harness.failures)) == (1, 0, 1)
 
 
@@ -254,7 +260,7 @@ def test_recovery_keeps_a_segment_with_more_batches_than_its_indexes_have_room_f
     fetched = [batch(bytes(100), timestamp=T0 + offset * step_ms) for offset in range(300)]
     for offset, each in enumerate(fetched):
         RecordBatch(each).assign(offset, 0)
-    appends.append_as_follower(log, b"".join(fetched))
+    append_unflushed(log, b"".join(fetched))
     recovered = harness.open(clean=False)
     assert [offset for offset, _ in contents(recovered)] == list(range(300))
     assert contents(recovered, 299) == [(299, bytes(100))]
@@ -267,14 +273,16 @@ def test_recovery_keeps_a_segment_with_more_batches_than_its_indexes_have_room_f
 def test_the_work_for_a_batch_does_not_grow_with_the_number_of_writes(tmp_path):
     hashed = []
 
-    class Counted(Append):
+    class Counted:
         def __hash__(self):
             hashed.append(self)
             return id(self)
 
     def lookups(count):
         hashed.clear()
-        append_group(log, [Counted(bytes(batch(b"v")), False) for _ in range(count)], 0, CLIENT)
+        run = Run(CLIENT, lambda _: False)
+        run.add([(Counted(), bytes(batch(b"v"))) for _ in range(count)], log)
+        write_run(log, run, run.batches, 0)
         return len(hashed)
 
     log = Harness(tmp_path, LogConfig(index_interval_bytes=0)).open()

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
+from tests.support.appends import append_as_leader
 from tests.unit.log.harness import Harness, batch
 
 

@@ -13,9 +13,9 @@ from odradek.log.background import DELAY_MS
 from odradek.log.errors import StorageError
 from odradek.log.files import checkpoint
 from odradek.log.partition import durability, local_log
+from odradek.log.partition._cuts import cut_tail, start_over
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
 from tests.unit.log.harness import Harness, append, syncs
 
 
@@ -69,7 +69,7 @@ def test_a_truncation_of_epochs_is_not_delayed(harness: Harness) -> None:
     log = harness.open()
     append(log, b"a", epoch=4)
     append(log, b"b", epoch=5)
-    truncate_to(log, 1)
+    cut_tail(log, 1)
     assert stored(harness) == [(4, 0)]
 
 
@@ -215,7 +215,7 @@ def test_the_name_of_a_snapshot_is_synced_by_a_clean_stop(
 
 @pytest.mark.parametrize(
     ("used", "empty", "end"),
-    [(True, truncate_to, 0), (True, truncate_fully_and_start_at, 0), (False, truncate_fully_and_start_at, 7)],
+    [(True, cut_tail, 0), (True, start_over, 0), (False, start_over, 7)],
 )
 def test_a_log_that_was_emptied_is_not_one_of_these(
     harness: Harness,

@@ -13,10 +13,10 @@ from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.cleaner.plan import group_segments, last_records_of
 from odradek.log.config import LogConfig
 from odradek.log.files.txn_index import ENTRY, ENTRY_SIZE, AbortedTxn, TransactionIndex
+from odradek.log.partition._cuts import cut_tail, start_over
 from odradek.log.partition.leader_epoch import leader_epoch_checkpoint
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.retention import delete_old_segments
-from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
 from tests.support.platforms import path_of
 from tests.unit.log.harness import Harness, append, segment_bases, syncs
 
@@ -140,8 +140,8 @@ def test_retention_renames_files_without_the_logs_lock(log, monkeypatch):
     [
         ("rename", lambda log: log.rename_dir("topic-1")),
         ("rmdir", PartitionLog.delete),
-        ("fsync", lambda log: truncate_to(log, 1)),
-        ("fsync", lambda log: truncate_fully_and_start_at(log, 9)),
+        ("fsync", lambda log: cut_tail(log, 1)),
+        ("fsync", lambda log: start_over(log, 9)),
     ],
 )
 def test_changes_of_names_exclude_the_work_outside_the_logs_lock(log, monkeypatch, call, change):

@@ -10,10 +10,10 @@ from pathlib import Path
 from odradek.log.config import LogConfig
 from odradek.log.errors import OffsetOutOfRangeError
 from odradek.log.files.open_file_bound import OpenFileBound
+from odradek.log.partition._cuts import cut_tail
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.partition.retention import delete_old_segments
-from odradek.log.partition.truncation import truncate_to
 from odradek.log.records.record import iter_records
 from odradek.log.records.validation import check_for_follower
 from tests.unit.log.harness import Harness, append
@@ -80,7 +80,7 @@ def test_readers_beside_a_writer(tmp_path: Path) -> None:
             log.update_high_watermark(log.log_end_offset - rng.randint(0, 5))
             choice = rng.random()
             if choice < 0.2:
-                truncate_to(log, max(log.log_end_offset - rng.randint(1, 40), log.log_start_offset))
+                cut_tail(log, max(log.log_end_offset - rng.randint(1, 40), log.log_start_offset))
             elif choice < 0.4:
                 delete_old_segments(log)
             elif choice < 0.5:

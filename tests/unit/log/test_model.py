@@ -16,16 +16,17 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import OutOfOrderSequenceError
-from odradek.log.partition.appends import append_as_follower, append_as_leader
+from odradek.log.partition._cuts import cut_tail, start_over
 from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.partition.retention import delete_old_segments
-from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
 from odradek.log.producers.earlier_batches import MAX_INDEX_ENTRIES
 from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.records.record import Record, iter_records
 from odradek.log.records.validation import check_for_follower
 from tests import sized
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 from tests.unit.log.harness import Harness, batch
 
@@ -103,7 +104,7 @@ class LogModel(RuleBasedStateMachine):
             records = [Record(base + i * (1 + gap % 2), START_MS + base, b"k", v) for i, v in enumerate(value)]
             parts.append((build_batch(records, base_offset=base, partition_leader_epoch=self.epoch), base))
             offset = records[-1].offset + 1
-        info = append_as_follower(self.log, b"".join(data for data, _ in parts))
+        info = append_unflushed(self.log, b"".join(data for data, _ in parts))
         assert info.last_offset == offset - 1
         for data, base in parts:
             self._took(self._stored(data, base))
@@ -201,7 +202,7 @@ class LogModel(RuleBasedStateMachine):
         target = ends[max(-1 - back, -len(ends))]
         if any(b.base < target <= b.last for b in self.batches):
             return  # The log start is inside the first batch.
-        truncate_to(self.log, target)
+        cut_tail(self.log, target)
         self._cut(target)
 
     def _cut(self, target: int) -> None:
@@ -228,7 +229,7 @@ class LogModel(RuleBasedStateMachine):
     @rule(skip=st.integers(0, 50))
     def truncate_fully(self, skip: int) -> None:
         target = self.end + skip
-        truncate_fully_and_start_at(self.log, target)
+        start_over(self.log, target)
         self.batches, self.sequences = [], {}
         self.start = self.end = self.mark = target
 

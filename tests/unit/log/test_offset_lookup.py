@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 from odradek.log.config import LogConfig
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp, legacy_offsets_before
 from odradek.log.partition.offset_metadata import TimestampAndOffset
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import Record
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 from tests.unit.log.harness import Harness, append
 

@@ -16,7 +16,7 @@ from odradek.log.files.open_file_bound import MAX_OPEN_FILES, OpenFileBound, ope
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.management.loader import open_log
 from odradek.log.partition import durability
-from odradek.log.partition.appends import append_as_follower
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.partition_log import PartitionLog
 from tests.support.left_open import open_files
 from tests.unit.log.harness import SMALL, Harness, append, batch, contents, index_entries, syncs
@@ -110,7 +110,7 @@ def test_a_follower_without_a_descriptor_keeps_no_epoch_of_what_it_could_not_wri
     log = Harness(tmp_path).open()
     allow_descriptors(monkeypatch, tmp_path, 0)
     with pytest.raises(NoDescriptorError):
-        append_as_follower(log, batch(VALUE, partition_leader_epoch=5))
+        append_unflushed(log, batch(VALUE, partition_leader_epoch=5))
     assert log.latest_epoch is None
 
 

@@ -19,14 +19,16 @@ from odradek.log.errors import (
     UnexpectedAppendOffsetError,
 )
 from odradek.log.files.segment import LogSegment
-from odradek.log.partition.appends import LogAppendInfo, append_as_follower, append_as_leader
+from odradek.log.partition._cuts import cut_tail, start_over
+from odradek.log.partition._leader_appends import LogAppendInfo
 from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
 from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
+from tests.support.appends import append_as_leader
 from tests.support.platforms import path_of
 from tests.unit.log.harness import Harness, append, batch, contents, segment_bases
 
@@ -109,11 +111,11 @@ def test_the_size_is_that_of_all_files(harness: Harness, log: PartitionLog) -> N
     for value in values(40):
         append(log, value)
         assert log.size == files()
-    truncate_to(log, segment_bases(log)[2] + 1)
+    cut_tail(log, segment_bases(log)[2] + 1)
     assert log.size == files() > 0
     append(log, b"after")
     assert log.size == files()
-    truncate_fully_and_start_at(log, 7)
+    start_over(log, 7)
     assert log.size == 0
 
 
@@ -121,7 +123,7 @@ def test_segments_that_are_gone_are_not_held_by_their_sizes(harness: Harness, lo
     for value in values(40):
         append(log, value)
     assert log.size > 0
-    truncate_fully_and_start_at(log, 7)
+    start_over(log, 7)
     assert log.size == 0
     harness.tick(log.config.file_delete_delay_ms)
     gc.collect()
@@ -192,7 +194,7 @@ def test_too_large_for_a_segment(log: PartitionLog) -> None:
 def test_a_follower_gives_batches_that_exceed_its_segment_size_a_segment_of_their_own(log: PartitionLog) -> None:
     values = [b"x" * 1000, b"y" * 1000, b"z"]
     for offset, value in enumerate(values):
-        append_as_follower(log, batch(value, base_offset=0).replace(bytes(8), offset.to_bytes(8), 1))
+        append_unflushed(log, batch(value, base_offset=0).replace(bytes(8), offset.to_bytes(8), 1))
     assert segment_bases(log) == [0, 1, 2]
     assert contents(log) == list(enumerate(values))
 
@@ -208,21 +210,21 @@ def leader_bytes(harness: Harness, tmp_path: Path, count: int, epoch: int = 0) -
 
 def test_follower_copies_bytes(harness: Harness, log: PartitionLog, tmp_path: Path) -> None:
     data = leader_bytes(harness, tmp_path, 5, epoch=4)
-    info = append_as_follower(log, data + b"\0\0\0")
+    info = append_unflushed(log, data + b"\0\0\0")
     assert (info.first_offset, info.last_offset, info.valid_bytes) == (0, 4, len(data))
     assert log.read(0, 1 << 20).records.read() == data
     assert log.latest_epoch == 4
     with pytest.raises(UnexpectedAppendOffsetError) as error:
-        append_as_follower(log, data)
+        append_unflushed(log, data)
     assert (error.value.first_offset, error.value.last_offset) == (0, 4)
-    assert append_as_follower(log, b"").message_count == 0
+    assert append_unflushed(log, b"").message_count == 0
 
 
 def test_follower_refuses_offsets_out_of_order(harness: Harness, log: PartitionLog, tmp_path: Path) -> None:
     data = leader_bytes(harness, tmp_path, 2)
     half = len(data) // 2
     with pytest.raises(OffsetsOutOfOrderError):
-        append_as_follower(log, data[half:] + data[:half])
+        append_unflushed(log, data[half:] + data[:half])
     assert log.log_end_offset == 0
 
 
@@ -234,7 +236,7 @@ def test_truncate_and_go_on(harness: Harness, log: PartitionLog, target: int) ->
     for value in values(40):
         append(log, value, epoch=1)
     log.update_high_watermark(40)
-    assert truncate_to(log, target)
+    assert cut_tail(log, target)
     assert log.log_end_offset == target
     assert log.high_watermark == target
     assert contents(log) == list(enumerate(values(target)))
@@ -248,17 +250,17 @@ def test_truncate_and_go_on(harness: Harness, log: PartitionLog, target: int) ->
 
 def test_truncate_at_or_beyond_the_end_does_nothing(log: PartitionLog) -> None:
     append(log, b"a")
-    assert not truncate_to(log, 1)
-    assert not truncate_to(log, 5)
+    assert not cut_tail(log, 1)
+    assert not cut_tail(log, 5)
     with pytest.raises(ValueError, match="negative"):
-        truncate_to(log, -1)
+        cut_tail(log, -1)
     assert log.log_end_offset == 1
 
 
 def test_truncate_into_a_batch_drops_all_of_it(log: PartitionLog) -> None:
     append(log, b"a")
     append(log, b"b", b"c", b"d")
-    truncate_to(log, 2)
+    cut_tail(log, 2)
     assert log.log_end_offset == 2
     assert contents(log) == [(0, b"a")]
 
@@ -266,11 +268,11 @@ def test_truncate_into_a_batch_drops_all_of_it(log: PartitionLog) -> None:
 def test_truncate_fully(harness: Harness, log: PartitionLog) -> None:
     for value in values(40):
         append(log, value)
-    truncate_fully_and_start_at(log, 100)
+    start_over(log, 100)
     assert (log.log_start_offset, log.high_watermark, log.log_end_offset) == (100, 100, 100)
     assert segment_bases(log) == [100]
     assert append(log, b"x").first_offset == 100
-    truncate_fully_and_start_at(log, 200, 150)
+    start_over(log, 200, 150)
     assert (log.log_start_offset, log.log_end_offset) == (150, 200)
     harness.tick(60_000)
     assert sorted(p.name for p in harness.partition_dir.glob("*.log")) == [f"{200:020d}.log"]
@@ -282,7 +284,7 @@ def test_truncated_segments_wait_for_their_deletion(harness: Harness, log: Parti
         append(log, value)
     held = log.read(segment_bases(log)[-1], 1 << 20)
     data = held.records.read()
-    truncate_to(log, 0)
+    cut_tail(log, 0)
     assert list(harness.partition_dir.glob("*.log.deleted"))
     harness.tick(60_000)
     assert not list(harness.partition_dir.glob("*.deleted"))
@@ -423,7 +425,7 @@ def test_a_transaction_that_is_cut_off_bounds_nothing_any_more(harness: Harness,
     produce(log, 0, b"t0", transactional=True, guard=guard)
     log.update_high_watermark(2)
     assert log.last_stable_offset == 1
-    truncate_to(log, 1)
+    cut_tail(log, 1)
     for _ in range(2):
         append(log, b"plain")
         log.update_high_watermark(log.log_end_offset)

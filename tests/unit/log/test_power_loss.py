@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
+from odradek.log.partition._cuts import cut_tail, start_over
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
 from tests.unit.log.harness import SMALL, Harness, append, batch, contents, syncs
 from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 
 
-@pytest.mark.parametrize("cut", [truncate_to, truncate_fully_and_start_at])
+@pytest.mark.parametrize("cut", [cut_tail, start_over])
 def test_a_truncation_is_synced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cut: Callable[[PartitionLog, int], object]
 ) -> None:

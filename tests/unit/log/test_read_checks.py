@@ -13,9 +13,9 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files import _seccomp
 from odradek.log.files._page_cache import is_cached
 from odradek.log.partition import _read_checks
+from odradek.log.partition._cuts import cut_tail
 from odradek.log.partition._read_checks import MUST_WAIT
 from odradek.log.partition.offset_lookup import MAX_TIMESTAMP, fetch_offset_by_timestamp
-from odradek.log.partition.truncation import truncate_to
 from odradek.log.records.old_formats import iter_entries
 from tests import sized
 from tests.support.platforms import linux_only
@@ -159,7 +159,7 @@ def test_only_the_header_is_checked_of_a_batch_that_the_response_has_no_room_for
 
 def test_a_cut_ends_every_check(backlog):
     backlog.consume()
-    truncate_to(backlog.log, 100)
+    cut_tail(backlog.log, 100)
     assert backlog.must_wait(99)
 
 

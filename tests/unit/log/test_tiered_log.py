@@ -16,19 +16,19 @@ from odradek.log._remote.retention import delete_uploaded_segments, leave_store
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptSnapshotError, LogError, OffsetMovedError, OffsetOutOfRangeError
 from odradek.log.files.checkpoint import START_CHECKPOINT
-from odradek.log.partition._cuts import start_after_remote
+from odradek.log.partition._cuts import cut_tail, start_after_remote, start_over
 from odradek.log.partition._producer_replay import producer_snapshot_at
-from odradek.log.partition.appends import append_as_follower, append_as_leader
 from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, EpochEntry
 from odradek.log.partition.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, fetch_offset_by_timestamp
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.retention import delete_old_segments
-from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
 from odradek.log.producers.producer_snapshot import encode_snapshot
 from odradek.log.records.record import EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from tests import sized
+from tests.support.appends import append_as_leader
 from tests.unit.log.harness import SMALL, Harness, append, batch, contents, segment_bases
 from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 
@@ -389,7 +389,7 @@ def test_a_crash_during_a_truncation_below_the_local_start(tmp_path: Path) -> No
     harness = Harness(tmp_path / "log", TIERED)
     log = fill(harness.open())
     delete_uploaded_segments(log, lambda: 4)
-    found = crash_points(harness, lambda: truncate_to(log, 3))
+    found = crash_points(harness, lambda: cut_tail(log, 3))
     assert {(*starts(each), each.log_end_offset) for each in found} == {(0, 4, 8), (0, 4, 6), (0, 0, 0)}
 
 
@@ -398,7 +398,7 @@ def test_a_crash_during_a_truncation_leaves_no_gap(tmp_path: Path, config: LogCo
     harness = Harness(tmp_path / "log", config)
     log = fill(harness.open())
     before = contents(log)
-    found = crash_points(harness, lambda: truncate_to(log, 2))
+    found = crash_points(harness, lambda: cut_tail(log, 2))
     for each in found:
         assert contents(each) == before[: each.log_end_offset]
     assert {each.log_end_offset for each in found} == {2, 4, 6, 8}
@@ -410,7 +410,7 @@ def test_a_crash_while_skipping_to_the_leaders_start_claims_no_remote_records(tm
     log = fill(harness.open())
     log.flush_leader_epochs()
     delete_uploaded_segments(log, lambda: uploaded)
-    found = crash_points(harness, lambda: truncate_fully_and_start_at(log, 100))
+    found = crash_points(harness, lambda: start_over(log, 100))
     assert {starts(each) for each in found} == {(0, uploaded), (100, 100)}
     for each in found:
         assert all(entry.start_offset >= each.log_start_offset for entry in each.leader_epoch_cache.entries)
@@ -442,8 +442,8 @@ class Pair:
     def elect(self) -> None:
         offset = max(self.whole.log_start_offset, self.whole.log_end_offset - self.random.randrange(8))
         self.epoch += 1
-        truncate_to(self.whole, offset)
-        truncate_to(self.log, offset)
+        cut_tail(self.whole, offset)
+        cut_tail(self.log, offset)
 
     def rebuild(self) -> None:
         whole = self.whole
@@ -465,7 +465,7 @@ class Pair:
     def catch_up(self) -> None:
         while self.log.log_end_offset < self.whole.log_end_offset:
             found = self.whole.read(self.log.log_end_offset, 1, min_one_message=True).records
-            append_as_follower(self.log, found.read())
+            append_unflushed(self.log, found.read())
             found.release()
         for log in (self.whole, self.log):
             log.update_high_watermark(log.log_end_offset)

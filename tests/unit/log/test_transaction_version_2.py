@@ -3,9 +3,9 @@
 import pytest
 
 from odradek.log.errors import InvalidProducerEpochError, InvalidTxnStateError
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
+from tests.support.appends import append_as_leader
 from tests.unit.log.harness import Harness, batch
 
 PRODUCER = 7

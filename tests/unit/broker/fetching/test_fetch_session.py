@@ -2,8 +2,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from odradek.broker.fetching.fetch_contexts import Answer, FetchContext, FetchManager
-from odradek.broker.fetching.fetch_session import EVICTION_MS, NUM_SHARDS, FetchSessionCache, PartitionKey
+from odradek.broker.fetching.fetch_contexts import FetchContext, FetchManager, Settled
+from odradek.broker.fetching.fetch_session import (
+    EVICTION_MS,
+    NUM_SHARDS,
+    FetchSessionCache,
+    Outcome,
+    PartitionKey,
+    result_of,
+)
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import PartitionData
@@ -51,19 +58,23 @@ class Sessions:
 
     def open(self, *partitions: PartitionKey, privileged: bool = False, version: int = VERSION) -> int:
         context = self.context(0, 0, partitions, privileged=privileged, version=version)
-        error, session_id, _ = context.finish([(each, answer(each.partition)) for each in partitions])
+        error, session_id, _ = settle(context, [(each, answer(each.partition)) for each in partitions])
         assert error is ErrorCode.NONE
         return session_id
 
 
-def partitions(sent: Sequence[Answer]) -> list[int]:
-    return [data.partition_index for _, data in sent]
+def settle(context: FetchContext, answers: Sequence[tuple[PartitionKey, PartitionData]]) -> Settled:
+    return context.settle([(context.cached_of(each), result_of(data)) for each, data in answers])
+
+
+def partitions(sent: Sequence[Outcome]) -> list[int]:
+    return [cached.key.partition for cached, _ in sent]
 
 
 def test_without_a_session_everything_is_sent() -> None:
     sessions = Sessions()
     context = sessions.context(0, -1, [key(0), key(1)])
-    error, session_id, sent = context.finish([(key(0), answer(0)), (key(1), answer(1))])
+    error, session_id, sent = settle(context, [(key(0), answer(0)), (key(1), answer(1))])
     assert (error, session_id, partitions(sent)) == (ErrorCode.NONE, 0, [0, 1])
 
 
@@ -74,7 +85,7 @@ def test_only_what_changed_is_sent_and_data_goes_last() -> None:
     context = sessions.context(session_id, 1)
     assert [each.partition for each, _ in context.partitions()] == [0, 1, 2]
     answers = [(key(0), answer(0, records=b"x")), (key(1), answer(1)), (key(2), answer(2, high_watermark=11))]
-    error, same_id, sent = context.finish(answers)
+    error, same_id, sent = settle(context, answers)
     assert (error, same_id, partitions(sent)) == (ErrorCode.NONE, session_id, [0, 2])
     context = sessions.context(session_id, 2)
     assert [each.partition for each, _ in context.partitions()] == [1, 2, 0]
@@ -83,11 +94,11 @@ def test_only_what_changed_is_sent_and_data_goes_last() -> None:
 def test_error_makes_the_next_good_answer_complete() -> None:
     sessions = Sessions()
     session_id = sessions.open(key(0))
-    _, _, sent = sessions.context(session_id, 1).finish([(key(0), answer(0, error=3))])
+    _, _, sent = settle(sessions.context(session_id, 1), [(key(0), answer(0, error=3))])
     assert partitions(sent) == [0]
-    _, _, sent = sessions.context(session_id, 2).finish([(key(0), answer(0))])
+    _, _, sent = settle(sessions.context(session_id, 2), [(key(0), answer(0))])
     assert partitions(sent) == [0]
-    _, _, sent = sessions.context(session_id, 3).finish([(key(0), answer(0))])
+    _, _, sent = settle(sessions.context(session_id, 3), [(key(0), answer(0))])
     assert partitions(sent) == []
 
 
@@ -105,7 +116,7 @@ def test_two_requests_race_on_one_session() -> None:
     session_id = sessions.open(key(0))
     slow = sessions.context(session_id, 1)
     sessions.context(session_id, 2)
-    error, _, sent = slow.finish([(key(0), answer(0, records=b"x"))])
+    error, _, sent = settle(slow, [(key(0), answer(0, records=b"x"))])
     assert (error, list(sent)) == (ErrorCode.INVALID_FETCH_SESSION_EPOCH, [])
 
 
@@ -115,7 +126,8 @@ def test_forgetting_the_last_partition_closes_the_session() -> None:
     context = sessions.context(session_id, 1, [key(1)], [key(0)])
     assert [each.partition for each, _ in context.partitions()] == [1]
     context = sessions.context(session_id, 2, (), [key(1)])
-    assert context.finish([]) == (ErrorCode.NONE, 0, [])
+    error, session_id, sent = settle(context, [])
+    assert (error, session_id, list(sent)) == (ErrorCode.NONE, 0, [])
     assert sessions.cache.num_sessions == 0
 
 
@@ -150,5 +162,5 @@ def test_a_follower_gets_the_high_watermark_again_in_a_new_leader_epoch() -> Non
         asked = [(key(0), wanted()._replace(current_leader_epoch=6))]
         for epoch in (1, 2):
             context = sessions.manager.context(VERSION, session_id, epoch, is_follower, asked, (), sessions.names.get)
-            sent.append(partitions(context.finish([(key(0), answer(0))])[2]))
+            sent.append(partitions(settle(context, [(key(0), answer(0))])[2]))
         assert sent == expected

@@ -19,7 +19,6 @@ from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log._remote.upload import Upload
 from odradek.log.partition._producer_replay import producer_snapshot_at
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
@@ -32,6 +31,7 @@ from odradek.timer.chance import SeededChance
 from odradek.timer.executor import InlineExecutor
 from odradek.timer.purgatory import Purgatory
 from odradek.timer.timer import SystemTimer
+from tests.support.appends import append_as_leader
 from tests.support.memory_store import MemoryStore
 from tests.unit.broker.harness import TOPIC_ID, LeadingBroker
 from tests.unit.log.harness import batch

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from odradek.log._remote.retention import delete_uploaded_segments
-from odradek.log.partition.truncation import truncate_to
+from odradek.log.partition._cuts import cut_tail
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from tests.unit.broker.tiering.reading import TIME, TieredBroker
@@ -43,7 +43,7 @@ def test_the_local_marker_decides_a_transaction_with_remote_records(tmp_path, ou
     broker.upload()
     end(ControlType.COMMIT if outcome is ControlType.ABORT else ControlType.ABORT)
     broker.upload(deletes=False)
-    truncate_to(log, 1)
+    cut_tail(log, 1)
     end(outcome)
     result = broker.read(0, committed=True)
     assert result.size

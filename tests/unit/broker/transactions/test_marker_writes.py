@@ -23,6 +23,7 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
+from tests.support.appends import append_to_partition
 from tests.support.polling import eventually
 from tests.support.wire import batch, fresh_name
 from tests.unit.broker.turns.driven import driven_broker
@@ -79,7 +80,7 @@ def errors_of(responses):
 def begin(broker, tp, epoch=0):
     producer = next(PRODUCERS)
     data = batch([b"v"], producer_id=producer, producer_epoch=epoch, base_sequence=0, transactional=True)
-    broker.partition(*tp).append_as_leader(data, AppendOrigin.COORDINATOR, 1)
+    append_to_partition(broker.partition(*tp), data, AppendOrigin.COORDINATOR)
     return producer
 
 

@@ -34,9 +34,11 @@ def topic(broker):
 
 
 def write(log):
-    run = _leader_appends.Run.of([_leader_appends.Append(batch([b"v"]), False)], AppendOrigin.CLIENT, log)
+    run = _leader_appends.Run(AppendOrigin.CLIENT, lambda _: False)
+    run.add([(0, batch([b"v"]))], log)
     _leader_appends.write_run(log, run, run.batches, log.latest_epoch)
-    assert run.settle() > 0
+    assert run.size > 0
+    assert not run.aside
 
 
 def test_a_flush_does_not_return_before_the_sync_that_covers_its_records(broker, topic, monkeypatch):

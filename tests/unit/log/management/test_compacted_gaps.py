@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
-from odradek.log.partition.appends import append_as_follower
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.records.record import Record
 from tests.support.batches import build_batch
 from tests.unit.log.harness import SMALL, append, batch, contents
@@ -52,7 +52,7 @@ def test_offsets_that_the_leader_compacted_are_no_gap(tmp_path):
     log = new(manager, A0)
     offsets = range(0, 60, 10)
     for offset in offsets:
-        append_as_follower(log, build_batch([Record(offset, 1_000, b"k", VALUE)], base_offset=offset))
+        append_unflushed(log, build_batch([Record(offset, 1_000, b"k", VALUE)], base_offset=offset))
     assert len(log.segments) == 3
     crash(manager)
     manager = start(tmp_path)

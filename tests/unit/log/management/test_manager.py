@@ -15,9 +15,10 @@ from odradek.log.errors import (
 )
 from odradek.log.files.meta_properties import MetaProperties, read_meta_properties
 from odradek.log.management.log_dir import LogDirLockedError
-from odradek.log.partition.appends import append_as_follower, append_as_leader
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from tests.support.appends import append_as_leader
 from tests.unit.log.harness import append, contents
 from tests.unit.log.management.manager_harness import A0, B0, Broker, crash, new
 
@@ -193,7 +194,7 @@ def test_move_between_directories(tmp_path: Path) -> None:
     assert future.directory.endswith("-future")
     while future.log_end_offset < log.log_end_offset:
         info = log.read(future.log_end_offset, 1 << 20)
-        append_as_follower(future, info.records.read())
+        append_unflushed(future, info.records.read())
         info.records.release()
     manager.moves.replace_current(A0)
     moved = manager.get_log(A0)

@@ -13,10 +13,10 @@ from odradek.log.files._read_errors import PAGE_BYTES, SPREAD_MS, SPREAD_PLACES
 from odradek.log.files.split import copy_range
 from odradek.log.management import _scrubber
 from odradek.log.partition._damage import damage_of
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import Record
 from odradek.log.records.validation import AppendOrigin
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 from tests.unit.log.harness import TP
 from tests.unit.log.management import test_scrub

@@ -13,7 +13,6 @@ from odradek.log.files._page_cache import is_cached
 from odradek.log.management._scrubber import read_sparing_cache
 from odradek.log.management.manager import LogManager, LogManagerSettings
 from odradek.log.partition._damage import damage_of
-from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.records.old_formats import iter_entries
@@ -25,6 +24,7 @@ from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests import sized
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 from tests.support.platforms import linux_only
 from tests.support.spoiling import evict

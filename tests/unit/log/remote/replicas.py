@@ -13,7 +13,7 @@ from odradek.log._remote.retention import apply_local_retention, apply_total_ret
 from odradek.log._remote.task import LeaderTask
 from odradek.log._remote.writer import Leadership
 from odradek.log.partition._cuts import start_after_remote
-from odradek.log.partition.appends import append_as_follower
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.records.record import iter_records
 from odradek.timer.chance import SeededChance
 from tests.unit.log.harness import SMALL, Harness, append
@@ -90,7 +90,7 @@ class Replica:
         for end in ends:
             while self.log.log_end_offset < end:
                 read = leader.log.read(self.log.log_end_offset, 1, min_one_message=True)
-                append_as_follower(self.log, read.records.read())
+                append_unflushed(self.log, read.records.read())
             self.roll()
         return self
 

@@ -12,9 +12,9 @@ from odradek.log._remote.sweep import DISPLACED_RETENTION_MS
 from odradek.log._remote.task import SWEEP_EVERY
 from odradek.log._remote.writer import Deposed
 from odradek.log.errors import CorruptRecordError
-from odradek.log.partition.appends import append_as_follower
+from odradek.log.partition._cuts import cut_tail
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.retention import delete_old_segments
-from odradek.log.partition.truncation import truncate_to
 from odradek.log.producers.producer_snapshot import decode_snapshot
 from tests.unit.log.harness import append
 from tests.unit.log.remote.replicas import values
@@ -153,7 +153,7 @@ def test_an_unclean_leader_cuts_inside_a_segment_and_keeps_what_it_displaces(rep
     a.write(1, 2).upload()
     b = replica().follow(a, 2, 4, 6)
     assert b.trim() == 4
-    truncate_to(b.log, 4)
+    cut_tail(b.log, 4)
     b.lead(1, is_unclean=True).upload()
     assert (b.bounds(), b.remote_values()) == ([(0, 2), (2, 4)], [*values(0, 0, 2), b"t", b"0@3"])
     assert (b.stored.stable_offset, b.logs.reader.aborted(b.place, b.stored, 0, 4)) == (2, [])
@@ -240,7 +240,7 @@ def test_retention_waits_while_the_oldest_records_are_in_a_segment_that_the_lead
     b = replica().follow(a, 4, 6)
     b.configure(local_retention_bytes=2 * BATCH)
     assert b.trim() == 4
-    truncate_to(b.log, 4)
+    cut_tail(b.log, 4)
     append(b.lead(1, is_unclean=True).log, b"late", epoch=1, timestamp=b.harness.clock.wall_ms() - 100)
     b.roll()
     b.log.maybe_increment_log_start_offset(2, "test")
@@ -339,7 +339,7 @@ def test_retention_by_size_counts_an_active_segment_once_if_an_earlier_leader_up
     a = replica().lead(0).write(2, 2, 2).upload()
     b = replica().follow(a, 2)
     for offset in range(2, 6):
-        append_as_follower(b.log, a.log.read(offset, 1, min_one_message=True).records.read())
+        append_unflushed(b.log, a.log.read(offset, 1, min_one_message=True).records.read())
     b.lead(1).upload().configure(retention_bytes=4 * BATCH)
     assert b.expire() == 2
 

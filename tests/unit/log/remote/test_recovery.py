@@ -10,7 +10,7 @@ from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log._remote.store import Conflict, StoreError
 from odradek.log._remote.takeover import EPOCH_MARGIN
 from odradek.log._remote.writer import Deposed
-from odradek.log.partition.appends import append_as_follower
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.retention import delete_old_segments
 from tests.unit.log.remote.replicas import values
 from tests.unit.log.remote.test_leader_task import sweep
@@ -435,7 +435,7 @@ def test_a_leader_uploads_the_part_of_a_gap_that_it_has(replica, position, start
 def test_the_log_start_waits_for_a_gap_at_the_front_that_is_in_the_active_segment(replica):
     a, b = replica().lead(0).write(4, 4).upload(), replica()
     for offset in range(8):
-        append_as_follower(b.log, a.log.read(offset, 1, min_one_message=True).records.read())
+        append_unflushed(b.log, a.log.read(offset, 1, min_one_message=True).records.read())
     assert without_segment(b, 0).lead(1).upload().log.log_start_offset == 0
     b.roll()
     assert b.upload().remote_values() == values(0, 0, 8)

@@ -20,11 +20,11 @@ from odradek.broker.replication.isr.state import (
 from odradek.broker.replication.partition import Partition
 from odradek.log.config import LogConfig
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
-from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.uuids import ZERO_UUID
+from tests.support.appends import append_to_partition
 from tests.unit.log import harness
 from tests.unit.log.harness import TP, Harness
 
@@ -96,8 +96,7 @@ def fetch(partition: Partition, environment: Environment, broker_id: int, offset
 
 
 def append(partition: Partition, count: int, acks: int = 1) -> bool:
-    _, moved = partition.append_as_leader(harness.batch(*[b"x"] * count), AppendOrigin.CLIENT, acks)
-    return moved
+    return append_to_partition(partition, harness.batch(*[b"x"] * count), acks=acks)
 
 
 def test_new_leader_waits_for_every_member_of_the_isr(tmp_path: Path) -> None:

@@ -27,6 +27,7 @@ from odradek.timer.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests import sized
+from tests.support.appends import append_to_partition
 from tests.unit.log.harness import SMALL, batch, contents
 from tests.unit.log.test_tiered_log import TIERED, fill, in_transaction, producers, starts
 
@@ -99,7 +100,7 @@ def become(partition: Partition, epoch: int) -> None:
 
 
 def append(partition: Partition, *values: bytes) -> None:
-    partition.append_as_leader(batch(*values), None, 1)  # type: ignore[arg-type]
+    append_to_partition(partition, batch(*values))
 
 
 def follower_append(partition: Partition, epoch: int, *values: bytes) -> None:
