@@ -8,7 +8,7 @@
 # make test-fallback the unit tests of records and appends without the C module
 # make test-long     all other tests, suite by suite; SUITE='mixed spark' selects some
 # make contract      the tests that run on both Odradek and Apache Kafka, with Kafka's half and bulk volumes
-# make check         lint, types and unit tests
+# make check         lint, types and the unit tests of `make test`
 # One suite, whatever the tier of its tests:
 #   make applications  Kafka Connect, Flink, Kafka Streams and other applications
 #   make clients       client libraries, consumer groups and the operator's commands
@@ -52,8 +52,9 @@ PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest -p 
 PYTEST := $(BIN)/python -m pytest $(PLUGINS) -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 # Generated tests draw this much, unless the caller has chosen a size; see tests/sized.py.
 size = ODRADEK_TEST_SIZE=$(or $(ODRADEK_TEST_SIZE),$(1))
-# Runs a command while mypy runs, and fails if either does. mypy's report comes last.
-beside_mypy = $(BIN)/mypy >$(VENV)/mypy.log 2>&1 & $(1); status=$$?; wait $$! || status=1; cat $(VENV)/mypy.log; exit $$status
+# Runs two commands side by side, then an optional third, and fails if one of the two does.
+beside = $(1) & $(2); status=$$?; wait $$! || status=1; $(if $(3),$(3);) exit $$status
+beside_mypy = $(call beside,$(BIN)/mypy >$(VENV)/mypy.log 2>&1,$(1),cat $(VENV)/mypy.log)
 SINCE ?= HEAD
 UNIT_TESTS = $(call size,small) $(PYTEST) --tier default tests/unit
 FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*.py) tests/unit/log/test_partition_log.py
@@ -79,16 +80,22 @@ $(VENV)/.dev: $(VENV)/bin/python $(BUILT_FROM)
 
 # PIP_CONSTRAINT and PIP_BUILD_CONSTRAINT pin the build backend, in older and newer releases of pip.
 LOCK := tests/constraints.txt
-LOCKED := PIP_CONSTRAINT=$(LOCK) PIP_BUILD_CONSTRAINT=$(LOCK) $(BIN)/python -m pip install --quiet --disable-pip-version-check
+LOCKED := PIP_CONSTRAINT=$(LOCK) PIP_BUILD_CONSTRAINT=$(LOCK) $(BIN)/python -m pip --quiet --disable-pip-version-check
+# gssapi is built from source where Kerberos is installed. That takes minutes with optimization, which no test needs.
+KERBEROS = $(shell command -v krb5-config 2>/dev/null)
+BUILD_GSSAPI = $(if $(KERBEROS),CFLAGS='-O0 -g0' $(LOCKED) wheel --no-deps --wheel-dir $(VENV)/wheels gssapi,true)
 
 $(VENV)/.test: $(VENV)/bin/python $(BUILT_FROM) $(LOCK)
-	$(LOCKED) --no-compile --editable ".[test$$(command -v krb5-config >/dev/null && echo ,kerberos)]"
+	$(call beside,$(BUILD_GSSAPI),$(LOCKED) install --no-compile --editable '.[test]')
+	$(if $(KERBEROS),$(LOCKED) install --no-compile --find-links $(VENV)/wheels gssapi)
 	@touch $@
 
 # Compiles the product, the tests and the libraries that they import once, instead of in each test process.
+# Meanwhile mypy fills its cache on the other core. The checks themselves report the errors of both.
+COLLECT := PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest $(PLUGINS) --collect-only --tier default --tier system tests
 $(VENV)/.compiled: $(VENV)/.test
 	$(BIN)/python -m compileall -q -j 0 broker controller log network odradek spark_jobs timer
-	-PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest $(PLUGINS) --collect-only --tier default --tier system tests >/dev/null
+	$(BIN)/mypy >/dev/null & $(COLLECT) >/dev/null; wait
 	@touch $@
 
 lock:
