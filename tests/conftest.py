@@ -59,6 +59,7 @@ def pytest_configure(config: pytest.Config) -> None:
     )
     config.addinivalue_line("markers", "system: needs more than Python, or takes long; see tests/tiers.py")
     config.addinivalue_line("markers", "long: runs in `make test-long`, not in CI; see tests/tiers.py")
+    config.addinivalue_line("markers", "portable: also runs in the long suite `macos`; see tests/tiers.py")
     config.addinivalue_line("markers", "contract: runs on Odradek and on Apache Kafka")
     config.addinivalue_line("markers", "on_kafka: a contract test run on Apache Kafka alone, which checks the test")
     config.addinivalue_line("markers", "without_kafka4: its clusters lack the feature, as those of Apache Kafka 3.9 do")
@@ -110,6 +111,17 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     path = _below_tests(collection_path) + "/" * collection_path.is_dir()
     highest = max(map(tiers.TIERS.index, config.getoption("tier") or tiers.TIERS))
     return True if tiers.TIERS.index(tiers.lowest_tier(path)) > highest else None
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector) -> Iterator[None]:
+    """Otherwise a case whose id has changed would leave its tier unnoticed. A chosen ZooKeeper removes cases."""
+    report = yield
+    if isinstance(collector, pytest.Module) and report.passed and not os.environ.get("ODRADEK_TEST_ZOOKEEPER"):
+        stale = tiers.unmatched(_below_tests(collector.path), [each.name for each in report.result])
+        if stale:
+            report.outcome, report.longrepr = "failed", f"no test matches these entries of tests/tiers.toml: {stale}"
+    return report
 
 
 @functools.cache

@@ -26,7 +26,7 @@ SPECIAL = {
     "on-kafka": ({}, ["-m", "on_kafka", "tests"]),
     "bulk": ({"ODRADEK_TEST_BULK": "1"}, ["-m", "not on_kafka", *_BULK_FILES]),
     "fallback": ({"ODRADEK_NO_EXTENSIONS": "1"}, ["-m", "not on_kafka", "tests/unit/log", "tests/contract"]),
-    "macos": ({"PYTHONPATH": str(ROOT / "tests" / "macos")}, ["-m", "not system"]),
+    "macos": ({"PYTHONPATH": str(ROOT / "tests" / "macos")}, ["-m", "portable"]),
     "spark-versions": ({"ODRADEK_TEST_ALL_SPARKS": "1"}, ["tests/spark/test_releases.py"]),
     "spark-tables": ({}, [f"tests/spark/{name}.py" for name in _TABLE_FILES]),
     "migration": ({}, ["tests/docker/migration.py"]),

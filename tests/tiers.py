@@ -53,6 +53,23 @@ ON_BOTH_BROKERS = (
 )
 """Where the parameter "kafka" means that no broker of ours takes part."""
 
+_PORTABLE = (
+    "client/", "container/", "contract/", "differential/", "installation/", "registry/", "simulation/",
+    "site/", "unit/", "clients/test_client_settings.py", "clients/test_groups.py", "clients/test_groups_command.py",
+    "clients/test_no_tracebacks.py", "clients/test_offsets_csv.py", "clients/test_schemas_page.py",
+    "cluster/test_brokers_lost.py", "cluster/test_cluster_helpers.py", "cluster/test_controller.py",
+    "cluster/test_dev_detached.py", "cluster/test_followers_paused.py", "cluster/test_injected_faults.py",
+    "cluster/test_kafka_container.py", "cluster/test_readme.py", "cluster/test_scrub.py", "faults/test_restart.py",
+    "spark/decoders/", "spark/test_batch.py", "spark/test_sink.py",
+)  # fmt: skip
+_NOT_PORTABLE = (
+    "differential/test_live.py",
+    "simulation/real/test_planted_faults.py",
+    "simulation/tiered/test_mutants.py",
+    "site/test_start.py",
+)
+"""The suite `macos` runs the default tier, and the tests of `_PORTABLE` without these that need only Python."""
+
 _KAFKA_PARAMETERS = {"kafka", "kafka-4", "apache"}
 _KAFKA_FIXTURES = {"secured", "apache"}
 
@@ -75,7 +92,11 @@ def mark(item, path):
     needs_kafka = is_on_kafka or not (is_unit or _KAFKA_FIXTURES.isdisjoint(item.fixturenames))
     name = f"{path}::{item.name}"
     tier = next(tier for start, tier in _entries_for(path) if name.startswith(start))
-    if item.get_closest_marker(LONG) or (tier == DEFAULT and (needs_kafka or item.get_closest_marker(SYSTEM))):
+    is_long, needs_more = item.get_closest_marker(LONG), needs_kafka or item.get_closest_marker(SYSTEM)
+    is_portable = tier == DEFAULT or (path.startswith(_PORTABLE) and path not in _NOT_PORTABLE)
+    if is_portable and not (is_long or needs_more):
+        item.add_marker("portable")
+    if is_long or (tier == DEFAULT and needs_more):
         tier = LONG
     elif tier == DEFAULT and parameters.get("zookeeper") == "java":
         tier = SYSTEM
@@ -91,9 +112,20 @@ def _entries_for(path):
     return [(start, _TIER_BY_START[start]) for start in sorted(starts, key=len, reverse=True)]
 
 
+def listed_for(path):
+    """The tiers that the table gives to the tests of a file, or of a folder with its final slash."""
+    return {tier for _, tier in _entries_for(path)}
+
+
 def lowest_tier(path):
-    """The quickest tier that a test of a file, or of a folder with its final slash, can have."""
-    return min((tier for _, tier in _entries_for(path)), key=TIERS.index)
+    """The quickest tier that a test of a file or folder can have."""
+    return min(listed_for(path), key=TIERS.index)
+
+
+def unmatched(path, names):
+    """The entries that name a case of a test in this file, but match none of the file's tests."""
+    cases = (start for start, _ in _entries_for(path) if "[" in start)
+    return [start for start in cases if not any(f"{path}::{name}".startswith(start) for name in names)]
 
 
 def tier_of(item):

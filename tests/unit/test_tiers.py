@@ -1,5 +1,7 @@
 """The tiers lose no test, and the long tier reports every suite."""
 
+from types import SimpleNamespace
+
 import pytest
 from click.testing import CliRunner
 
@@ -16,11 +18,41 @@ def test_the_tables_name_tests_that_exist():
     for entry in [
         *ENTRIES,
         *tiers.ON_BOTH_BROKERS,
+        *tiers._PORTABLE,
+        *tiers._NOT_PORTABLE,
         *tiers.SUITE_BY_FILE,
         *tiers.SHARING_FIXTURES,
     ]:
         path, _, test = entry.partition("::")
         assert path.endswith("/") or f"def {test.partition('[')[0]}" in (TESTS / path).read_text(), entry
+
+
+def test_an_entry_for_a_case_that_is_gone_is_found():
+    entry = next(entry for entry in ENTRIES if "[" in entry)
+    path, _, name = entry.partition("::")
+    assert entry not in tiers.unmatched(path, [name])
+    assert entry in tiers.unmatched(path, [name.replace("[", "[odradek-")])
+
+
+@pytest.mark.parametrize(
+    ("path", "own", "expected"),
+    [
+        ("unit/timer/test_timer.py", [], True),
+        ("unit/log/test_cleaner_process.py", [], True),
+        ("cluster/test_controller.py", [], True),
+        ("cluster/test_controller.py", ["system"], False),
+        ("cluster/test_controller.py", ["long"], False),
+        ("console/test_dev_console.py", [], False),
+        ("site/test_start.py", [], False),
+    ],
+)
+def test_the_macos_suite_takes_portable_tests_of_every_tier(path, own, expected):
+    markers = set(own)
+    item = SimpleNamespace(
+        name="test_any", fixturenames=[], add_marker=markers.add, get_closest_marker=markers.__contains__
+    )
+    tiers.mark(item, path)
+    assert ("portable" in markers) == expected
 
 
 def test_no_entry_has_two_tiers():
