@@ -2,7 +2,6 @@
 
 import subprocess
 import sys
-from pathlib import Path
 
 import click
 import pytest
@@ -11,9 +10,11 @@ from tests import tiers
 from tests.support.paths import ROOT
 
 _HOUSE = "unit/test_house.py"
+_PAGES = "site unit/broker/test_documentation.py unit/spark_jobs/test_options.py unit/test_tiers.py"
 _REQUESTS = f"{_HOUSE} unit/test_request_path.py contract"
 COVERED_BY = {
     "": ".",
+    "README.md": f"{_PAGES} cluster/test_readme.py",
     "benchmarks/": "unit/test_*.py",
     "broker/": f"{_REQUESTS} unit/broker simulation",
     "broker/console/": f"{_HOUSE} unit/broker/console",
@@ -21,7 +22,7 @@ COVERED_BY = {
     "broker/replication/": f"{_REQUESTS} unit/broker cluster simulation",
     "controller/": f"{_HOUSE} unit/controller cluster simulation",
     "docker/": "unit/container unit/test_manifests.py site",
-    "docs/": "site unit/broker/test_documentation.py",
+    "docs/": _PAGES,
     "log/": f"{_HOUSE} unit/log unit/broker/replication unit/test_request_path.py simulation",
     "network/": f"{_REQUESTS} unit/network",
     "odradek/": "unit/test_*.py unit/dev cluster",
@@ -35,7 +36,10 @@ COVERED_BY = {
     "tests/support/": ".",
     "timer/": f"{_HOUSE} unit/timer simulation",
 }
-"""Patterns below `tests/`, by the longest start of a changed file's path. Other tests' helpers affect their folder."""
+"""Patterns below `tests/`, by the longest start of a changed file's path.
+
+A helper or a data file of other tests selects the nearest folder around it that has tests.
+"""
 
 
 def changed_files(since, root=ROOT):
@@ -43,7 +47,7 @@ def changed_files(since, root=ROOT):
     listings = ["diff", "-z", "--name-only", "--no-renames", since, "--"], ["ls-files", "-zo", "--exclude-standard"]
     try:
         names = "".join(subprocess.check_output(["git", *each], cwd=root, text=True) for each in listings)
-    except subprocess.CalledProcessError:
+    except (subprocess.CalledProcessError, FileNotFoundError):
         raise click.ClickException(f"git cannot list the changes since {since!r}") from None
     return set(names.split("\0")) - {""}
 
@@ -51,20 +55,31 @@ def changed_files(since, root=ROOT):
 def covering(name):
     """The existing test files and folders for one changed file."""
     path = ROOT / name
-    start = "docs/" if name.endswith(".md") else max(filter(name.startswith, COVERED_BY), key=len)
+    start = max(filter(name.startswith, COVERED_BY), key=len)
+    if name.endswith(".md") and name not in COVERED_BY:
+        start = "docs/"
     if name.startswith("tests/") and not start:
-        return set(filter(Path.exists, [path if path.name.startswith("test_") else path.parent]))
+        if path.match("test_*.py"):
+            return {path} if path.exists() else set()
+        return {next(folder for folder in path.parents if any(folder.rglob("test_*.py")))}
     return {found for pattern in COVERED_BY[start].split() for found in ROOT.glob(f"tests/{pattern}")}
 
 
 def runs(names):
-    """The covering paths by their quickest tier, which is the one that they run."""
+    """The covering paths by the tiers that they run.
+
+    Each runs its quickest tier. Unit tests and changed test files also run those of their tests that are left to CI.
+    """
     found = {}
     for path in sorted({path for name in names for path in covering(name)}):
         shown = path.relative_to(ROOT).as_posix()
         below = (shown + "/" * path.is_dir()).removeprefix("tests/")
-        found.setdefault(tiers.lowest_tier(below), []).append(shown)
-    return found
+        chosen = {tiers.lowest_tier(below)}
+        if below.startswith("unit/") or shown in names:
+            chosen |= tiers.listed_for(below) - {tiers.LONG}
+        for tier in chosen:
+            found.setdefault(tier, []).append(shown)
+    return {tier: found[tier] for tier in tiers.TIERS if tier in found}
 
 
 @click.command(help=__doc__)

@@ -13,19 +13,20 @@ from tests.support.prerequisites import require
 
 def test_the_table_names_folders_and_tests_that_exist():
     for start, patterns in changed.COVERED_BY.items():
-        assert (ROOT / start).is_dir(), start
+        assert (ROOT / start).exists(), start
         assert [each for each in patterns.split() if not any(ROOT.glob(f"tests/{each}"))] == []
 
 
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
-        ("broker/console/gone.py", {"default": ["tests/unit/broker/console", "tests/unit/test_house.py"]}),
+        ("timer/gone.py", {"default": ["tests/simulation", "tests/unit/test_house.py", "tests/unit/timer"]}),
         ("odradek/_registry/topic.py", {"default": ["tests/unit/test_house.py"], "system": ["tests/registry"]}),
-        ("README.md", {"default": ["tests/unit/broker/test_documentation.py"], "system": ["tests/site"]}),
         ("pyproject.toml", {"default": ["tests"]}),
         ("tests/support/wire.py", {"default": ["tests"]}),
-        ("tests/unit/log/harness.py", {"default": ["tests/unit/log"]}),
+        ("tests/unit/log/harness.py", {"default": ["tests/unit/log"], "system": ["tests/unit/log"]}),
+        ("tests/differential/recorded/8.jsonl", {"system": ["tests/differential"]}),
+        ("tests/unit/timer/gone/test_data.txt", {"default": ["tests/unit/timer"]}),
         ("tests/unit/test_tiers.py", {"default": ["tests/unit/test_tiers.py"]}),
         ("tests/unit/test_gone.py", {}),
         ("tests/docker/stack.py", {"long": ["tests/docker"]}),
@@ -33,6 +34,20 @@ def test_the_table_names_folders_and_tests_that_exist():
 )
 def test_a_file_selects_its_tests(name, expected):
     assert changed.runs([name]) == expected
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("network/tls/stores.py", "tests/unit/network"),
+        ("broker/console/gone.py", "tests/unit/broker/console"),
+        ("tests/simulation/test_replicas.py", "tests/simulation/test_replicas.py"),
+        ("README.md", "tests/cluster/test_readme.py"),
+        ("CONTRIBUTING.md", "tests/site"),
+    ],
+)
+def test_a_file_selects_its_own_tests_of_ci(name, expected):
+    assert expected in changed.runs([name])["system"]
 
 
 @pytest.mark.parametrize(("command", "code"), [("true", 0), ("false", 1)])
