@@ -21,13 +21,17 @@ def require_compiler():
         unavailable("a C compiler and Python's headers are not installed: apt-get install gcc libc6-dev python3-dev")
 
 
-def compiled(directory, flags=""):
-    """The module. A compiler warning is an error here."""
-    target = directory / "_walk.abi3.so"
+def compiled(tmp_path_factory, flags=""):
+    """The module, which the workers of one run share. A compiler warning is an error here."""
     require_compiler()
-    with mock.patch.dict(os.environ, CC="cc", CFLAGS=f"-Wall -Wextra -Werror {flags}"):
-        failure = compile_walk(SOURCE, target)
-    assert failure is None, failure
+    own = tmp_path_factory.getbasetemp()
+    target = (own.parent if "PYTEST_XDIST_WORKER" in os.environ else own) / f"_walk{flags}.abi3.so"
+    if not target.exists():
+        built = tmp_path_factory.mktemp("walk") / target.name
+        with mock.patch.dict(os.environ, CC="cc", CFLAGS=f"-Wall -Wextra -Werror {flags}"):
+            failure = compile_walk(SOURCE, built)
+        assert failure is None, failure
+        built.replace(target)
     spec = spec_from_file_location("_walk", target)
     module = module_from_spec(spec)
     spec.loader.exec_module(module)

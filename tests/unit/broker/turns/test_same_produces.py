@@ -59,7 +59,7 @@ def brokers(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def native_split(tmp_path_factory):
-    return compiled(tmp_path_factory.mktemp("split")).split
+    return compiled(tmp_path_factory).split
 
 
 @pytest.fixture(params=["c", "python"])

@@ -8,8 +8,8 @@ from tests.support.bulk_twins import compare_bulk
 from tests.support.native_walk import compiled
 
 
-def test_the_twins_agree_on_whole_and_changed_logs(tmp_path):
-    native, rng, records = compiled(tmp_path), random.Random(1), 0
+def test_the_twins_agree_on_whole_and_changed_logs(tmp_path_factory):
+    native, rng, records = compiled(tmp_path_factory), random.Random(1), 0
     for _ in range(sized.count(150)):
         log = [data for _, data in histories.batches(rng, histories.any_pair, 3)]
         for changes in range(12):

@@ -21,7 +21,7 @@ RECORD = encode_record(0, 5, b"key", b"value")
 
 @pytest.fixture(scope="module")
 def native(tmp_path_factory):
-    return compiled(tmp_path_factory.mktemp("walk")).summarize
+    return compiled(tmp_path_factory).summarize
 
 
 @pytest.fixture(params=["c", "python"])

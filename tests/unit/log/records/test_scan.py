@@ -37,12 +37,12 @@ CONFIGS = [
 
 @pytest.fixture(scope="module")
 def module(tmp_path_factory):
-    return compiled(tmp_path_factory.mktemp("scan"))
+    return compiled(tmp_path_factory)
 
 
 @pytest.fixture(scope="module")
 def portable(tmp_path_factory):
-    return compiled(tmp_path_factory.mktemp("portable"), "-DNO_CRC_INSTRUCTION")
+    return compiled(tmp_path_factory, "-DNO_CRC_INSTRUCTION")
 
 
 @pytest.fixture
