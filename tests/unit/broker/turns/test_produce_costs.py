@@ -17,7 +17,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest
 from tests.support.platforms import linux_only
-from tests.support.polling import eventually
+from tests.support.polling import TIMEOUT_S, eventually
 from tests.support.wire import batch, fetch_request, fresh_name, produce_request, records_of
 from tests.unit.broker.turns.driven import driven_broker
 from tests.unit.broker.turns.producing import create_topic, empty_records
@@ -95,7 +95,7 @@ def in_tiny_frames(size):
 
 def are_unlocked(partition):
     def is_free(lock):
-        if is_acquired := lock.acquire(timeout=5):
+        if is_acquired := lock.acquire(timeout=TIMEOUT_S):
             lock.release()
         return is_acquired
 
