@@ -179,11 +179,7 @@ class LeaderAppender:
 
     def result(self, tp: TopicPartition, append: Append, log_start_offset: int) -> PartitionAppendResult:
         """The outcome of an append in the terms of a response."""
-        if append.outcome is not None:
-            return _as_result(append.outcome, log_start_offset)
-        result = PartitionAppendResult(_NONE, append.first_offset, append.last_offset, -1, log_start_offset)
-        result.conversion = None if append.checked is None else append.checked.conversion
-        return result
+        return _as_result(append.outcome or append.info(log_start_offset, -1), log_start_offset)
 
     def result_of(self, run: Run, sender: Any) -> PartitionAppendResult:
         """The outcome of a batch in the terms of a response. The last offset is known while the run has the batch."""

@@ -10,7 +10,7 @@ from odradek.log._directory.log_dir import MAX_READS_AHEAD, Lane
 from odradek.log._disk import CALLS, watched
 from odradek.log.errors import CorruptRecordError
 from odradek.log.partition import _read_checks
-from odradek.log.partition.truncation import truncate_to
+from odradek.log.partition._cuts import cut_tail
 from tests.support.polling import TIMEOUT_S, eventually
 from tests.unit.log.harness import append
 from tests.unit.log.test_read_checks import COUNT, VALUE, Backlog
@@ -103,7 +103,7 @@ def test_a_slow_directory_drops_those_that_are_queued_and_takes_none(backlog):
 @pytest.mark.parametrize(
     "event",
     [
-        lambda it: truncate_to(it.log, 25),
+        lambda it: cut_tail(it.log, 25),
         lambda it: it.log.active_segment.close_handles(),
         lambda it: it.directory.fail(),
         lambda it: it.disks.drain(),
