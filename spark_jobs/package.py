@@ -17,7 +17,7 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-PACKAGES = ("client", "log", "network", "schemas", "spark_jobs", "timer")
+PACKAGES = ("_compat", "client", "log", "network", "schemas", "spark_jobs", "timer")
 MODULES = ("_odradek_aliases.py", "pyspark_odradek.py", "pyspark_odradek_segments.py")
 # The zip precedes an installed Odradek on the driver's path, and must not hide the modules that it lacks.
 _EXTEND_PATH = b'\n__path__ = __import__("pkgutil").extend_path(__path__, __name__)\n'
