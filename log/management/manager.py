@@ -249,7 +249,8 @@ class LogManager:
         if self.cleaner is not None:
             self.cleaner.shutdown()
         self._deletions.stop()
-        for log_dir in self._locked():
+        online = [each for each in self._locked() if each.is_online]  # a failed one must be recovered, and may hang
+        for log_dir in online:
             path = log_dir.path
             try:
                 clean = self._close_logs(path, adds_threads)
@@ -260,7 +261,7 @@ class LogManager:
                     log_dir.write_clean_shutdown_marker()
             except (OSError, StorageError):
                 logger.exception("%s: could not be shut down cleanly; it will be recovered", path)
-        for log_dir in self._locked():
+        for log_dir in online:
             try:
                 log_dir.unlock()
             except OSError:

@@ -221,3 +221,17 @@ def test_a_directory_in_another_letter_case_is_not_shared(tmp_path: Path, monkey
         new(manager, TopicPartition(A0.topic.upper(), 0))
     assert not manager.offline_log_dirs
     manager.shutdown()
+
+
+@pytest.mark.parametrize("is_emptied", [False, True])
+def test_a_directory_that_has_failed_gets_no_clean_shutdown_marker(tmp_path: Path, is_emptied: bool) -> None:
+    """The stop comes before its logs are taken offline, or while a call that hangs delays that."""
+    manager = Broker(tmp_path / "x", tmp_path / "y").start()
+    append(log := new(manager, A0), b"v")
+    manager.report_failure(log.parent_dir, "EIO in a sync")
+    if is_emptied:
+        manager._table.take_dir(log.parent_dir)
+    manager.shutdown()
+    assert [path.parent.name for path in tmp_path.glob("*/.kafka_cleanshutdown")] == ["y"]
+    log.close_handles()
+    crash(manager)
