@@ -117,7 +117,7 @@ def _row(role: Role, own: dict[type, Callable[[ReplicaState, Any], ReplicaState]
     is_leader = role is Role.LEADER
     return {
         events.Leads: (Role.LEADER, _lead_on if is_leader else _take_over),
-        events.Follows: (Role.FOLLOWER, lambda state, event: _under(state, *event)),
+        events.Follows: (Role.FOLLOWER, lambda state, event: _under(state, event.leader_id, event.leader_epoch)),
         events.LeaderGone: (Role.CANDIDATE, _step_down if is_leader else _lose_leader),
         events.Cleared: (Role.NONE, _clear),
         events.Told: (role, _told),
@@ -190,8 +190,15 @@ class Replica:
             level = logging.INFO if state.role is Role.NONE else logging.DEBUG
             logger.log(level, "%s: the role changes from %s to %s", self._name, before.role.name, state.role.name)
         if state.doubt is not before.doubt:
-            logger.info(
-                "%s: the doubt changes from %s to %s (%s)", self._name, before.doubt.name, state.doubt.name, kind
+            # After a kill, every replica is unsure for a while, and the broker's start says so once.
+            is_routine = type(event) is events.Started or (before.doubt, state.doubt) == (Doubt.UNSURE, Doubt.NONE)
+            logger.log(
+                logging.DEBUG if is_routine else logging.INFO,
+                "%s: the doubt changes from %s to %s (%s)",
+                self._name,
+                before.doubt.name,
+                state.doubt.name,
+                kind,
             )
         return state
 

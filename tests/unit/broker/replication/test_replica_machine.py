@@ -146,7 +146,7 @@ def test_changes_of_role_and_doubt_are_logged_and_so_is_a_dropped_event(caplog):
     caplog.set_level("DEBUG", "broker.replication.partition")
     replica = Replica("t-0")
     for event in (
-        e.Started(Doubt.NONE),
+        e.Started(Doubt.UNSURE),
         e.Follows(2, 1),
         e.IsrCommitted(True),
         e.LostRecords(),
@@ -155,9 +155,10 @@ def test_changes_of_role_and_doubt_are_logged_and_so_is_a_dropped_event(caplog):
     ):
         replica.take(event)
     assert [(each.levelname, each.getMessage()) for each in caplog.records] == [
+        ("DEBUG", "t-0: the doubt changes from NONE to UNSURE (Started)"),
         ("DEBUG", "t-0: the role changes from NONE to FOLLOWER"),
         ("DEBUG", "t-0: dropping the event IsrCommitted in the role FOLLOWER"),
-        ("INFO", "t-0: the doubt changes from NONE to LOST (LostRecords)"),
+        ("INFO", "t-0: the doubt changes from UNSURE to LOST (LostRecords)"),
         ("INFO", "t-0: the role changes from FOLLOWER to NONE"),
     ]
 
