@@ -36,7 +36,7 @@ log directory that they wait for. That lasts until the next check."""
 
 @contextmanager
 def awaited() -> Iterator[None]:
-    """The calling thread works for a client or a follower. No other call can stall a log directory."""
+    """The calling thread works for a client or a follower, so a call that it waits for can stall a log directory."""
     AWAITED.add(me := threading.get_ident())
     try:
         yield

@@ -9,11 +9,26 @@ from __future__ import annotations
 import re
 import threading
 from _thread import RLock
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 _OWNER = re.compile(r"\bowner=(\d+)")
 
-WAITS: dict[int, TracedLock] = {}
-"""The lock that each waiting thread of this process needs. Lock-free: each thread adds and removes its own entry."""
+WAITS: dict[int, Callable[[], int | None]] = {}
+"""For each waiting thread of this process, a function that names the thread that it waits for.
+
+Lock-free: each thread adds and removes its own entry.
+"""
+
+
+@contextmanager
+def waiting_for(holder: Callable[[], int | None]) -> Iterator[None]:
+    """Record a wait of the calling thread. A wait for another thread's work needs this even if no lock is involved."""
+    WAITS[me := threading.get_ident()] = holder
+    try:
+        yield
+    finally:
+        WAITS.pop(me, None)
 
 
 class TracedLock(RLock):  # type: ignore[misc]  # only the type stubs declare the base class final
@@ -26,11 +41,8 @@ class TracedLock(RLock):  # type: ignore[misc]  # only the type stubs declare th
 
     def take(self, timeout_s: float = -1) -> bool:
         """Acquire the lock, and return False if the timeout passes first."""
-        WAITS[me := threading.get_ident()] = self
-        try:
+        with waiting_for(self.holder):
             return self.acquire(timeout=timeout_s)
-        finally:
-            WAITS.pop(me, None)
 
     def holder(self) -> int | None:
         """The id of the thread that holds the lock. The interpreter keeps that id, but shows it only in the `repr`."""
@@ -41,6 +53,6 @@ class TracedLock(RLock):  # type: ignore[misc]  # only the type stubs declare th
 def first_in_line(thread: int) -> int:
     """The thread that keeps this one waiting, through any number of locks. That is the thread itself if none does."""
     seen = {thread}
-    while (lock := WAITS.get(thread)) is not None and (holder := lock.holder()) is not None and holder not in seen:
+    while (name := WAITS.get(thread)) is not None and (holder := name()) is not None and holder not in seen:
         seen.add(thread := holder)
     return thread

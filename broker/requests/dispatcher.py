@@ -44,6 +44,7 @@ class Dispatcher:
 
     @property
     def stall_gate(self) -> Callable[[Call[Any]], bool] | None:
+        """A released name for `BrokerContext.stall_gate`."""
         return self._broker.stall_gate
 
     def serve(self, handlers: Mapping[int, ApiHandler]) -> None:

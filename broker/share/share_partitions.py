@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from operator import attrgetter
@@ -15,6 +14,7 @@ from odradek.broker.share.sessions import ShareSession, ShareSessions
 from odradek.broker.share.share_partition import Services, SharePartition
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 
@@ -42,7 +42,7 @@ class SharePartitions:
         self._purgatory = purgatory
         self.disks = SharePartition.disks
         """Replaced by that of the logs."""
-        self._lock = threading.Lock()
+        self._lock = TracedLock()
         self._loaded: dict[ShareKey, SharePartition] = {}
         self._gauged: dict[tuple[str, str, str], SharePartition] = {}
         """The owners of the gauges. Their tags have the topic's name, which a recreated topic takes over."""

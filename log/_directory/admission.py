@@ -39,7 +39,7 @@ class State(NamedTuple):
     is_stalled: bool = False
     late_work: int = 0
     """The number of late pieces of work."""
-    late_keys: int = 0
+    late_partitions: int = 0
     """The number of partitions that the late work names, with repetitions."""
     has_failed: bool = False
     """This is the only record of the directory's failure."""
@@ -104,7 +104,7 @@ def _background(state: State, _: bool) -> Admission:
 
 def _change(state: State, _: bool) -> Admission:
     """A failed directory admits a change, which then gets the storage error that its sender must see."""
-    if state.late_keys >= MAX_LATE_KEYS:
+    if state.late_partitions >= MAX_LATE_KEYS:
         return REFUSE
     return WAIT if state.is_blocked or state.is_stalled or state.late_work else GO
 

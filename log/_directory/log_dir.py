@@ -123,7 +123,7 @@ class LogDir(DirectoryFiles):
         self._executors, self._has_threads = _executors(name, workers), True
 
     def drain(self) -> None:
-        """Let the threads finish what is queued. They drop any work that comes later."""
+        """Let the threads finish what is queued. Later work is dropped, unless its caller would wait for it."""
         self._has_threads = False
         for executor in self._executors.values():
             executor.shutdown(_DRAIN_MS)
@@ -291,7 +291,7 @@ class LogDir(DirectoryFiles):
             self.late_keys[key] += change
             if not self.late_keys[key]:
                 del self.late_keys[key]
-        self.update(late_work=self._late.total(), late_keys=self.state.late_keys + change * len(job.keys))
+        self.update(late_work=self._late.total(), late_partitions=self.state.late_partitions + change * len(job.keys))
 
     def __repr__(self) -> str:
         return f"LogDir({self.path!r})"

@@ -17,7 +17,7 @@ from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._traced_lock import TracedLock
+from odradek.timer._traced_lock import TracedLock, waiting_for
 from odradek.timer.clock import Clock
 from odradek.timer.news import News, of_error
 
@@ -57,6 +57,8 @@ class CleanerManager:
         self._on_io_error = on_io_error
         self._changed = threading.Condition()
         self._states: dict[TopicPartition, State] = {}
+        self._cleaners: dict[TopicPartition, int] = {}
+        """The thread that has each log in progress. Lock-free for the watch over the disks."""
         self._uncleanable: dict[str, set[TopicPartition]] = {}
         self._checkpoints: dict[str, OffsetCheckpoint] = {}
         self._position_locks: dict[str, TracedLock] = {}
@@ -155,7 +157,8 @@ class CleanerManager:
                 left = None if deadline is None else deadline - self._clock.monotonic_ms()
                 if left is not None and left <= 0:
                     raise LogError(f"the cleaning of {tp} did not stop within {timeout_ms} ms")
-                self._clock.wait(self._changed, left)
+                with waiting_for(lambda: self._cleaners.get(tp)):
+                    self._clock.wait(self._changed, left)
 
     def pause_if_idle(self, tp: TopicPartition) -> bool:
         """Keeps cleaning from beginning until `resume`; False, and nothing is paused, where it is in progress."""
@@ -263,7 +266,7 @@ class CleanerManager:
                 return None
             if log.gap_offset is not None or damage_of(log):
                 return None  # merging segments would hide the gap from the next recovery, or the loss from a repair
-            self._states[tp] = IN_PROGRESS
+            self._enter(tp)
         found = None
         try:
             position = (self.positions(log.parent_dir) if positions is None else positions).get(tp)
@@ -301,7 +304,7 @@ class CleanerManager:
         with self._changed:
             found = [log for log in self._logs() if _is_compacted(log) and log.topic_partition not in self._states]
             for log in found:
-                self._states[log.topic_partition] = IN_PROGRESS
+                self._enter(log.topic_partition)
             return found
 
     def done_deleting(self, logs: Iterable[PartitionLog]) -> None:
@@ -310,7 +313,11 @@ class CleanerManager:
             for log in logs:
                 self._leave(log.topic_partition)
 
+    def _enter(self, tp: TopicPartition) -> None:
+        self._states[tp], self._cleaners[tp] = IN_PROGRESS, threading.get_ident()
+
     def _leave(self, tp: TopicPartition) -> None:
+        self._cleaners.pop(tp, None)
         state = self._states.pop(tp, None)
         if state == ABORTED:
             # Whoever cancelled the work waits for this.

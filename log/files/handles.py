@@ -8,11 +8,11 @@ import logging
 import os
 import resource
 from contextlib import suppress
-from threading import Lock, RLock
 
 from odradek.log._disk import watched
 from odradek.log.files._read_errors import read_at
 from odradek.log.files.spare_descriptors import with_spare
+from odradek.timer._traced_lock import TracedLock
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.files.handles")
@@ -81,7 +81,7 @@ class MovableFile(NamedFile):
     """A file that is renamed, or whose directory is, while other threads may open it."""
 
     __slots__ = ("_lock",)
-    _lock: Lock | RLock
+    _lock: TracedLock
 
     def rename(self, path: str) -> None:
         with self._lock:

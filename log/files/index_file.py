@@ -15,7 +15,6 @@ import mmap
 import os
 from contextlib import suppress
 from functools import lru_cache, partial
-from threading import RLock
 from typing import ClassVar
 
 from odradek.log._disk import full_sync, watched, watched_close
@@ -47,7 +46,7 @@ class IndexFile(MovableFile):
         max_size: int,
         *,
         bound: OpenFileBound | None = None,
-        lock: RLock | None = None,
+        lock: TracedLock | None = None,
     ) -> None:
         self.path = path
         self.base_offset = base_offset

@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 from bisect import bisect_left, bisect_right
 from struct import Struct
-from threading import RLock
 from typing import ClassVar, Generic, TypeVar
 
 from odradek.log._disk import watched_read
 from odradek.log.files.index_file import WARM_BYTES, IndexFile
 from odradek.log.files.open_file_bound import OpenFileBound
+from odradek.timer._traced_lock import TracedLock
 
 E = TypeVar("E")
 
@@ -36,7 +36,7 @@ class SparseIndex(IndexFile, Generic[E]):
         max_size: int,
         *,
         bound: OpenFileBound | None = None,
-        lock: RLock | None = None,
+        lock: TracedLock | None = None,
     ) -> None:
         self._last = None
         super().__init__(path, base_offset, max_size, bound=bound, lock=lock)

@@ -14,7 +14,6 @@ import struct
 import zlib
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
-from threading import RLock
 from typing import ClassVar, NamedTuple
 
 from odradek.log._disk import full_sync, watched
@@ -55,7 +54,7 @@ class TransactionIndex(MovableFile):
         base_offset: int,
         *,
         bound: OpenFileBound | None = None,
-        lock: RLock | None = None,
+        lock: TracedLock | None = None,
     ) -> None:
         self.path = os.fspath(path)
         self.base_offset = base_offset

@@ -202,10 +202,8 @@ class ResponseWriter:
                 request.response_dequeued_ns = taken_ns
                 connection.request = None
                 self._send(connection, request, payload)
-            elif kind in (
-                RESUME,
-                _STEP,
-            ):  # also if the connection has closed, as a request in the handler pool continues
+            elif kind in (RESUME, _STEP):
+                # Also if the connection has closed, as a request in the handler pool continues.
                 self.baton.run(call, payload)
             elif kind == _AGAIN:
                 self.dispatch(request)

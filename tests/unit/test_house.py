@@ -150,7 +150,7 @@ USES = {"clock": CLOCK, "thread": THREADS, "chance": CHANCE, "source of chance":
 
 DISK_STATE = {
     "is_blocking", "is_slow", "slow_checks", "has_hung_call", "lost_ms", "has_failed",
-    "slow_ms", "waited_ms", "hung_reads", "is_blocked", "is_stalled", "late_work", "late_keys",
+    "slow_ms", "waited_ms", "hung_reads", "is_blocked", "is_stalled", "late_work", "late_keys", "late_partitions",
 }  # fmt: skip
 """The attributes that tell of a slow or failed disk. Other code calls `admit`, or hands its work over."""
 DISK_QUESTIONS = {

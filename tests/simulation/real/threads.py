@@ -103,7 +103,8 @@ class TracedLock(RLock):
         self.names.add(self.name)
 
     def __enter__(self) -> bool:
-        return self.take()  # and not after an attempt, which would escape the check of the order
+        # An attempt would escape the check of the order.
+        return self.acquire() if self.owner is None else self.take()
 
     def holder(self) -> int | None:
         return getattr(self.owner, "number", None)

@@ -3,6 +3,7 @@ from __future__ import annotations
 import errno
 import shutil
 import struct
+import threading
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -23,10 +24,12 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.validation import AppendOrigin
-from odradek.timer.clock import ManualClock
+from odradek.timer._traced_lock import first_in_line
+from odradek.timer.clock import ManualClock, SystemClock
 from tests import sized
 from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch, iter_batches
+from tests.support.polling import eventually
 from tests.unit.log.golden import LOGS
 from tests.unit.log.harness import TP, Harness, contents
 
@@ -449,6 +452,18 @@ def test_a_paused_log_is_not_chosen(harness: Harness) -> None:
     manager.done_cleaning(log, 5)
     assert manager.state_of(TP) == 1
     assert manager.positions(str(harness.directory)) == {}
+
+
+def test_a_thread_that_waits_for_a_cleaning_to_stop_is_traced_to_the_cleaner(harness: Harness) -> None:
+    log = _open(harness)
+    manager = CleanerManager(lambda: [log], SystemClock())
+    assert manager.grab_deletable() == [log]
+    thread = threading.Thread(target=manager.abort_and_pause, args=(TP,), daemon=True)
+    thread.start()
+    eventually(lambda: first_in_line(thread.ident) == threading.get_ident())
+    manager.done_deleting([log])
+    thread.join()
+    assert first_in_line(thread.ident) == thread.ident
 
 
 def test_a_corrupt_batch_makes_the_log_uncleanable(harness: Harness) -> None:

@@ -74,7 +74,7 @@ def waiting_for(*locks):
 
     thread = threading.Thread(target=run, daemon=True)
     thread.start()
-    eventually(lambda: WAITS.get(thread.ident) is locks[-1])
+    eventually(lambda: WAITS.get(thread.ident) == locks[-1].holder)
     return thread.ident
 
 
@@ -201,9 +201,9 @@ def test_a_call_is_a_read_by_its_kind_or_its_thread_and_not_by_its_name(watch, n
         (State(is_blocked=True), False, "WAIT WAIT GO GO REFUSE WAIT"),
         (State(is_stalled=True), False, "GO GO GO WAIT REFUSE WAIT"),
         (State(is_blocked=True, is_stalled=True), False, "REFUSE WAIT GO WAIT REFUSE WAIT"),
-        (State(late_work=1, late_keys=1), False, "GO GO GO GO REFUSE WAIT"),
-        (State(late_work=1, late_keys=1), True, "WAIT REFUSE GO GO REFUSE WAIT"),
-        (State(late_work=1, late_keys=MAX_LATE_KEYS), False, "GO GO GO GO REFUSE REFUSE"),
+        (State(late_work=1, late_partitions=1), False, "GO GO GO GO REFUSE WAIT"),
+        (State(late_work=1, late_partitions=1), True, "WAIT REFUSE GO GO REFUSE WAIT"),
+        (State(late_work=1, late_partitions=MAX_LATE_KEYS), False, "GO GO GO GO REFUSE REFUSE"),
         (State(has_failed=True), False, "GO GO GO REFUSE REFUSE GO"),
         (State(has_failed=True, late_work=1), False, "REFUSE REFUSE GO REFUSE REFUSE WAIT"),
     ],

@@ -31,5 +31,5 @@ def test_a_waiter_is_known_only_while_it_waits():
 def test_a_circle_of_waits_ends_the_search(monkeypatch):
     lock, me = TracedLock(), threading.get_ident()
     with lock:
-        monkeypatch.setitem(WAITS, me, lock)
+        monkeypatch.setitem(WAITS, me, lock.holder)
         assert first_in_line(me) == me
