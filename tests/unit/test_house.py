@@ -210,7 +210,7 @@ def asking_about_disks(modules: dict[str, Module]) -> set[str]:
         if module.path.startswith(("broker/", "log/")) and not module.path.startswith("log/_directory/")
         for node in module.nodes
         if isinstance(node, ast.Attribute) and node.attr in DISK_STATE
-        if not (node.attr in ("has_failed", "waited_ms") and ast.unparse(node.value) in ("run", "self"))
+        if ast.unparse(node) not in ("run.has_failed", "self.has_failed", "occasion.waited_ms")
     }
 
 
