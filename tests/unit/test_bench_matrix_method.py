@@ -61,6 +61,7 @@ def test_cells_are_selected_by_name_or_by_a_part_of_it():
         ("--rounds 0", "not a positive integer"),
         ("--seconds -1", "a number of seconds"),
         ("--targets pulsar", "no such target"),
+        ("--targets odradek --kafka-heap 128", "needs the target kafka"),
         ("--tree docs", "not a source tree"),
     ],
 )
