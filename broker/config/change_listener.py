@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
@@ -16,6 +15,7 @@ from odradek.controller.zk import paths
 from odradek.controller.zk.change_listener import ChangeListener
 from odradek.controller.zk.payloads import decode_config, decode_config_change
 from odradek.controller.zk.session import SessionExpiredError
+from odradek.timer._traced_lock import TracedLock
 
 if TYPE_CHECKING:
     from odradek.controller.zk.client import ZkClient
@@ -50,7 +50,7 @@ class ConfigListener:
         self._listener = ChangeListener(
             zk, changes, paths.CONFIG_CHANGE_PREFIX, self._on_change, clock, workers, self._reload
         )
-        self._applying = threading.Lock()
+        self._applying = TracedLock()
         self._set: set[str] = set()
         """Entities with overrides, topics left out."""
 

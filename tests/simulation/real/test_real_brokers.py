@@ -65,6 +65,12 @@ def test_brokers_go_on_while_all_their_disks_are_slow() -> None:
     assert "slow disks on all brokers: " in simulate("1", "6", "--hangs", "--only", "hang", "--seconds", "5")
 
 
+@pytest.mark.system
+@pytest.mark.long
+def test_a_seed_that_reads_a_log_while_configs_are_applied_passes() -> None:
+    assert "hung calls: " in simulate(881016, "--hangs")
+
+
 def test_short_requests_run_inline_and_the_others_on_the_handler_pool() -> None:
     outcome = run(0, Plan(duration_ms=6_000, faults=frozenset()))
     assert outcome.problem is None
