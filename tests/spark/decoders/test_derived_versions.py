@@ -266,6 +266,7 @@ def test_protobuf_fields_keep_their_oneof_and_their_lack_of_null():
         (AVRO, INSTANT, pa.timestamp("us")),
         (AVRO, pa.date32(), INSTANT),
         (AVRO, CENTS, pa.string()),
+        (AVRO, pa.string(), pa.binary()),
         (PROTOBUF, pa.bool_(), pa.int32()),
         (PROTOBUF, pa.string(), pa.list_(pa.string())),
         (PROTOBUF, INSTANT, pa.struct({"n": pa.int64()})),

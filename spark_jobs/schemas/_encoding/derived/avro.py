@@ -55,7 +55,9 @@ def _scalar(kind: pa.DataType, earlier: Types) -> Any:
         return schema
     for each in earlier:
         # A column has a logical type that Spark lacks, such as a time of day, as the underlying type.
-        if _meaning(each.part) != _meaning(own) and column_type(each.part) != kind:
+        has_other_meaning = _meaning(each.part) != _meaning(own) and column_type(each.part) != kind
+        # Java's reader of a string replaces the bytes that are not UTF-8.
+        if has_other_meaning or (own.kind, each.part.kind) == ("bytes", "string"):
             raise misread(own.logical or own.kind, each, each.part.logical or each.part.kind)
     if own.logical == "decimal":
         scale = agreed(within(earlier, lambda each: [each.attributes.get("scale", 0)]), "scale")

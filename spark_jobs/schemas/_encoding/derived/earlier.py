@@ -69,5 +69,5 @@ def agreed(earlier: Sequence[Earlier[T]], what: str) -> T:
 def misread(own: str, version: Earlier[Any], theirs: str) -> ValueError:
     return ValueError(
         f"it is {own} in the column and {theirs} in {version}, so readers would get another value; cast it to the "
-        f"earlier type, rename it with alias(), {_OWN_SCHEMA}"
+        "earlier type, rename it with alias(), or pass a schema of your own with schema="
     )
