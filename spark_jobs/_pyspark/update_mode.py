@@ -31,7 +31,9 @@ def explain_update_mode() -> None:
         writer: Any, path: Any = None, format: Any = None, outputMode: Any = None, *more: Any, **options: Any
     ) -> Any:
         is_ours = (format or _setting(writer, "source")).lower() == "odradek"
-        if is_ours and (outputMode or _setting(writer, "outputMode")).lower() == "update":
+        is_update = is_ours and (outputMode or _setting(writer, "outputMode")).lower() == "update"
+        # The real-time trigger needs this mode, and the advice would not help it. Spark refuses the trigger itself.
+        if is_update and "RealTime" not in _setting(writer, "trigger"):
             raise OptionError(_ADVICE)
         return start(writer, path, format, outputMode, *more, **options)
 
