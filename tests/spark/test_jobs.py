@@ -45,8 +45,10 @@ def test_segment_audit_finds_an_injected_fault(spark: Any, cluster: Cluster, tmp
     assert [row for row in rows if row["severity"] == "error"] == []
     assert sum(row["records"] for row in rows if row["severity"] == "totals") == 300
     log = next(Path(mine[1]).glob("*.log"))
+    size = log.stat().st_size
+    fill(cluster, topic, 3, first=300)  # damage in the last batch of a running broker counts as an unfinished write
     data = bytearray(log.read_bytes())
-    data[len(data) - 3] ^= 1
+    data[size - 3] ^= 1
     log.write_bytes(data)
     (error,) = [row for row in segment_audit.run(spark, mine) if row["severity"] == "error"]
     assert error["path"] == str(log)

@@ -108,13 +108,19 @@ def test_a_task_does_not_read_a_topic_that_was_recreated_after_planning(three):
 
 
 def test_a_changed_byte_on_disk_is_an_error_unless_crcs_are_off(spark, cluster, ten):
-    (segment,) = (path for broker in cluster.brokers for path in broker.data.glob(f"{ten}-0/*.log"))
-    with segment.open("r+b") as file:
-        file.seek(file.read().index(b"value 1"))
-        file.write(b"V")
+    def changed():
+        """The broker verifies old records and repeated reads itself, so each read gets a new topic."""
+        fill(cluster, topic := make_topic(cluster, 1), 10, 1)
+        (segment,) = (path for broker in cluster.brokers for path in broker.data.glob(f"{topic}-0/*.log"))
+        with segment.open("r+b") as file:
+            file.seek(file.read().index(b"value 1"))
+            file.write(b"V")
+        return topic
+
+    assert reader(spark, cluster, ten).collect()[1].value == b"value 1"  # this also starts Spark's workers
     with pytest.raises(Exception, match="CRC does not match"):
-        reader(spark, cluster, ten, failOnDataLoss="false").collect()
-    assert reader(spark, cluster, ten, **{"kafka.check.crcs": "false"}).collect()[1].value == b"Value 1"
+        reader(spark, cluster, changed(), failOnDataLoss="false").collect()
+    assert reader(spark, cluster, changed(), **{"kafka.check.crcs": "false"}).collect()[1].value == b"Value 1"
 
 
 def test_available_now_ends_on_a_busy_topic_with_a_fresh_checkpoint(spark, cluster, ten, tmp_path):
