@@ -269,8 +269,8 @@ class KafkaTarget(BrokerTarget):
         return kafka_command(self._libraries, properties)
 
 
-def kafka_command(libraries: Path, properties: Path) -> list[str]:
-    """Its broker with the heap and collector of its own start script; warnings alone are logged."""
+def kafka_command(libraries: Path, properties: Path, heap: str = "1G") -> list[str]:
+    """Its broker with the collector and, by default, the heap of its own start script; warnings alone are logged."""
     log4j = properties.with_name("log4j.properties")
     log4j.write_text(
         "log4j.rootLogger=WARN, out\n"
@@ -280,8 +280,8 @@ def kafka_command(libraries: Path, properties: Path) -> list[str]:
     )
     return [
         find_java(),
-        "-Xmx1G",
-        "-Xms1G",
+        f"-Xmx{heap}",
+        f"-Xms{heap}",
         "-server",
         "-XX:+UseG1GC",
         "-XX:MaxGCPauseMillis=20",

@@ -10,7 +10,8 @@ import ssl
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 from benchmarks.clusters import comparable_cluster
@@ -18,7 +19,7 @@ from benchmarks.raw_clients import WAIT_S
 from benchmarks.raw_comparison import _add_tls_listeners
 from benchmarks.raw_topic import Brokers
 from benchmarks.rounds import log
-from benchmarks.targets import CLOCK, TICKS, children, resident_mb
+from benchmarks.targets import CLOCK, TICKS, children, kafka_command, resident_mb
 from odradek._processes.count import usable_cores
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports
@@ -69,12 +70,20 @@ class Variant:
     settings: Mapping[str, str] = field(default_factory=dict)
     processes: int = 1
     """For `odradek server --processes`, in a cluster of one machine."""
+    heap_mb: int | None = None
+    """For a Kafka whose heap is not that of its start script."""
 
 
 ODRADEK = Variant("odradek")
 PURE = Variant("pure", environment={"ODRADEK_NO_EXTENSIONS": "1"})
 CORES = Variant("cores", processes=usable_cores())
 KAFKA = Variant("kafka", "kafka")
+
+
+def with_heap(kafka: Variant, heap_mb: int) -> Variant:
+    """The cleaner's buffer takes an eighth of the heap, as it does by default. Otherwise it would fill a small one."""
+    settings = {"log.cleaner.dedupe.buffer.size": str((heap_mb << 20) // 8), **kafka.settings}
+    return replace(kafka, name=f"kafka-{heap_mb}m", settings=settings, heap_mb=heap_mb)
 
 
 class Target:
@@ -107,6 +116,8 @@ class Target:
         ports = _add_tls_listeners(cluster) if tls else {}
         for broker in cluster.brokers:
             broker.tree, broker.environment = variant.tree, {"PYTHONPATH": str(variant.tree), **variant.environment}
+            if variant.heap_mb is not None:
+                broker.kafka_command = partial(kafka_command, libraries(), heap=f"{variant.heap_mb}m")
         if variant.processes > 1:
             self.brokers = _start_processes(cluster, variant.processes)
             return

@@ -3,6 +3,7 @@
     python -m benchmarks.matrix                          the fixed cells, about 10 minutes
     python -m benchmarks.matrix --seed 7 --cells 10      other cells, about eight minutes
     python -m benchmarks.matrix --tree ../previous       another source tree as a further target
+    python -m benchmarks.matrix --kafka-heap 128         Kafka with a smaller heap as a further target
     python -m benchmarks.matrix --cores all --docs       one process for each core, beside one process and Kafka
     python -m benchmarks.matrix --targets odradek --only produce-lz4-10x3-c20 --rounds 1 --seconds 20
                                                          one cell without Kafka, long enough for a profiler
@@ -24,7 +25,7 @@ from pathlib import Path
 
 from benchmarks.matrix import _cores
 from benchmarks.matrix._cells import FIXED, Cell, drawn, selected
-from benchmarks.matrix._clusters import CORES, KAFKA, ODRADEK, PURE, Target, Variant, available, targets_of
+from benchmarks.matrix._clusters import CORES, KAFKA, ODRADEK, PURE, Target, Variant, available, targets_of, with_heap
 from benchmarks.matrix._measure import STEP_LIMIT_S, Matrix, Plan, limited
 from benchmarks.matrix._report import cell_lines, summary, summary_lines, tables, targets_in
 from benchmarks.raw_comparison import compare
@@ -72,6 +73,9 @@ def add_target_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--targets", default=",".join(VARIANTS), help="comma-separated (%(default)s)")
     parser.add_argument("--tree", type=Path, action="append", default=[], help="another source tree; repeatable")
     parser.add_argument("--kafka-setting", action="append", default=[], metavar="KEY=VALUE", help="repeatable")
+    parser.add_argument(
+        "--kafka-heap", type=_positive, action="append", default=[], metavar="MB", help="another Kafka; repeatable"
+    )
 
 
 def variants_of(options: argparse.Namespace) -> list[Variant]:
@@ -89,7 +93,10 @@ def variants_of(options: argparse.Namespace) -> list[Variant]:
         raise ValueError("--kafka-setting takes KEY=VALUE")
     if KAFKA.name in names:
         settings = dict(each.split("=", 1) for each in options.kafka_setting)
-        variants.append(replace(KAFKA, settings={**KAFKA.settings, **settings}))
+        kafka = replace(KAFKA, settings={**KAFKA.settings, **settings})
+        variants += [*(with_heap(kafka, heap_mb) for heap_mb in dict.fromkeys(options.kafka_heap)), kafka]
+    elif options.kafka_heap:
+        raise ValueError("--kafka-heap needs the target kafka")
     if not (variants := available(variants)):
         raise ValueError("there is no target to measure")
     return variants
