@@ -61,7 +61,7 @@ def test_nested_and_logical_types_evolve(job, kind, cluster, tmp_path, mode):
     send(cluster, topic, [Record(b"b", second(items=[item], parts={"q": item}, RATIO=0.1, **new))])
     job.run(*command)
     old = {"items": [{"n": 1, "tag": None}], "parts": [("p", {"n": 2, "tag": None})], "ratio": 0.5}
-    assert values(read_table(kind, path)) == [
+    assert values(read_table(kind, path, by_files=True)) == [
         old | dict.fromkeys(new),
         {"items": [item], "parts": [("q", item)], "ratio": 0.1, **new},
     ]

@@ -85,14 +85,23 @@ def record(name, /, **fields):
     return {"type": "record", "name": name, "fields": [{"name": key, "type": kind} for key, kind in fields.items()]}
 
 
-def read_table(kind, path, s3=None):
-    """The table as an Arrow table, sorted by partition and offset. No Spark is involved."""
+def read_table(kind, path, s3=None, *, by_files=False):
+    """The table as an Arrow table, sorted by partition and offset. No Spark is involved.
+
+    The query engine of `deltalake` cannot read a map whose values have gained a field. With `by_files`, PyArrow reads
+    the files of a Delta table, which must be local and have neither partitions nor deletion vectors.
+    """
     if kind == "delta":
         from deltalake import DeltaTable, QueryBuilder
+        from pyarrow.dataset import dataset
 
         table = DeltaTable(str(path), storage_options=s3 and s3.delta_options())
-        rows = pa.table(QueryBuilder().register("t", table).execute("select * from t").read_all())
-        rows = pa.Table.from_pylist(rows.to_pylist(), pa.schema(table.schema().to_arrow()))
+        schema = pa.schema(table.schema().to_arrow())
+        if by_files:
+            rows = dataset(table.file_uris(), schema).to_table()
+        else:
+            rows = pa.table(QueryBuilder().register("t", table).execute("select * from t").read_all())
+        rows = pa.Table.from_pylist(rows.to_pylist(), schema)
     else:
         from pyiceberg.table import StaticTable
 
