@@ -16,9 +16,9 @@ from odradek.controller import _ballots
 from odradek.controller._eligibility import Ballot
 from odradek.controller.zk import topics
 from odradek.controller.zk.payloads import _Eligibility
+from odradek.log._directory.admission import GO, RULES, Use
 from odradek.log.management import loader
 from odradek.log.partition import _cuts
-from odradek.log.partition.base import LogBase
 from odradek.network.protocol._replica_tags import Doubt
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
@@ -119,7 +119,8 @@ def eligible_replicas_are_never_void(patch):
 
 @mutation(Invariant.ISR_PROPOSED, a_leader_whose_directory_has_failed_keeps_its_isr)
 def a_leader_ignores_that_its_directory_has_failed(patch):
-    patch.setattr(LogBase, "has_failed", property(lambda self: False))
+    patch.setitem(RULES, Use.FOLLOW, lambda state, is_late: GO)
+    patch.setitem(RULES, Use.BACKGROUND, lambda state, is_late: GO)
 
 
 @mutation(Invariant.DURABILITY, a_follower_with_the_committed_records_takes_over)
