@@ -119,12 +119,14 @@ def _inherit_start(log: PartitionLog) -> None:
     """Kafka and releases before 0.4.0 record no start, but they cut the leader epochs at the one that they serve.
 
     Files that were lost since, and a changed checkpoint, move the start without the epochs. Only a start inside a
-    segment shows a deletion, since the files before another may have been missing then.
+    segment shows a deletion, since the files before another may have been missing then. The epochs begin after the
+    start if that run was killed before it had checkpointed a deletion.
     """
     start = log.notes.inherited_start = log.log_start_offset
-    if start != log.leader_epoch_cache.loaded_start:
+    served = log.leader_epoch_cache.loaded_start
+    if served is None or served < start:
         return
-    if start > (log.local.segments.first_base_offset or 0):
+    if served == start > (log.local.segments.first_base_offset or 0):
         log.maybe_increment_log_start_offset(start, "the last run has deleted the records before it")
     else:
         log.pass_missing_files(start, "the last run began there")

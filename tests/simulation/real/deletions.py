@@ -141,17 +141,31 @@ def _damage_found(site):
     return site.cluster.brokers[1].server.metrics.meter("kafka.log", "LogScrubber", "DamagedRangesFoundPerSec").count
 
 
-@script
-def a_deletion_before_an_upgrade_is_no_damage(site):
-    _delete_alone(site)
-    site.wait(lambda: site.log(1).local.segments.first_base_offset > 0)
-    site.stop(1)
+def _upgrades_without_damage(site):
     _upgrade(site)
     site.start(1, 2, 3)
     site.settle(1, 2, 3)
     if _damage_found(site):
         raise InvariantBroken(Invariant.NO_FALSE_ALARM, "broker 1 takes its deleted records for damage")
+
+
+@script
+def a_deletion_before_an_upgrade_is_no_damage(site):
+    _delete_alone(site)
+    site.wait(lambda: site.log(1).local.segments.first_base_offset > 0)
+    site.stop(1)
+    _upgrades_without_damage(site)
     site.check_whole(1, 2, 3)
+
+
+@script
+def a_deletion_that_an_earlier_release_had_not_checkpointed_is_no_damage(site):
+    """Only the missing segments and the leader epochs show it, as after a kill."""
+    _delete_alone(site)
+    site.wait(lambda: 0 < site.log(1).local.segments.first_base_offset < site.first)
+    site.stop(1)
+    site.lose_segments(slice(0, 0), LOG_STARTS)
+    _upgrades_without_damage(site)
 
 
 @script
