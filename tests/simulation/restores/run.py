@@ -33,7 +33,7 @@ def declared_restore(site: DrawnSite) -> None:
     backup = site.cluster.zookeeper.copy()
     for _ in range(site.rng.choice((1, 1, 2))):
         site.live(site.rng.randint(1, 6))
-        used_epoch = max(site.log(number).latest_epoch for number in site.up)
+        used_epoch = max(_epoch_of_last_record(site, number) for number in site.up)
         later = site.cluster.zookeeper.copy()
         site.end(*site.shuffled(site.up))
         site.restore(backup)
@@ -47,6 +47,12 @@ def declared_restore(site: DrawnSite) -> None:
         if lost := site.set_aside().intersection(site.values):
             raise InvariantBroken(Invariant.NO_FALSE_ALARM, f"{len(lost)} acknowledged records are set aside")
         backup = site.rng.choice((backup, later, site.cluster.zookeeper.copy()))
+
+
+def _epoch_of_last_record(site: DrawnSite, number: int) -> int:
+    """As in Kafka, a start forgets a later epoch that has no records. Such an epoch can be used again."""
+    log = site.log(number)
+    return log.leader_epoch_cache.epoch_at(log.log_end_offset - 1)
 
 
 def _start_with_crashes(site: DrawnSite, used_epoch: int) -> None:
@@ -100,7 +106,7 @@ def undeclared_restore(site: DrawnSite) -> None:
     if ahead := site.come_to_rest():
         site.counts["replicas that stay out"] += len(ahead)
         _check_staying_out(site, ahead)
-        logs = [site.stored(number, "*.log") for number in ahead]
+        logs = _continuations(site, ahead)
         site.end(*site.shuffled())
         site.mark_restored()
         site.start(*ahead)
@@ -114,6 +120,15 @@ def undeclared_restore(site: DrawnSite) -> None:
     kept = site.set_aside().union(*(site.stored(number, "*.log") for number in REPLICAS))
     if destroyed := [value for value in site.values if value not in kept]:
         raise InvariantBroken(Invariant.KEPT_COPIES, f"{len(destroyed)} records are gone, from {destroyed[0]} on")
+
+
+def _continuations(site: DrawnSite, ahead: list[int]) -> list[list[bytes]]:
+    """The logs that begin with all records of a replica that is ahead.
+
+    A crashed replica that had those records can have followed the leader unnoticed, if the leader reused its epoch.
+    """
+    logs = {number: site.stored(number, "*.log") for number in REPLICAS}
+    return [log for log in logs.values() if any(log[: len(logs[number])] == logs[number] for number in ahead)]
 
 
 def _check_staying_out(site: DrawnSite, ahead: list[int]) -> None:

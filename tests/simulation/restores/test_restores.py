@@ -17,6 +17,11 @@ def test_a_seed_of_each_story_passes():
     assert simulate(__package__, "0", str(len(STORIES))).startswith("6 of 6 seeds pass")
 
 
+@pytest.mark.parametrize("seed", [34, 51])
+def test_a_failed_seed_passes(seed):
+    assert simulate(__package__, seed).startswith("1 of 1 seeds pass")
+
+
 @pytest.mark.long
 def test_many_seeds_pass_and_reach_every_ingredient():
     reached = set(re.findall(r", ([\w ]+): [1-9]", simulate(__package__, "6", "60")))
