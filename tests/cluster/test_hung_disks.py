@@ -3,20 +3,13 @@
 The calls hang until a test ends them, so whatever is served before that did not wait for them.
 """
 
-import contextlib
 import json
 import re
-from pathlib import Path
-from urllib.error import HTTPError
-from urllib.request import urlopen
 
 import pytest
 
-from odradek.broker.internal_topic_names import SHARE_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.requests._stall_gate import MAX_WAITING_BYTES
-from odradek.broker.share.persister import ShareKey
-from odradek.broker.share.state.keys import _partition
-from odradek.dev.processes import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -35,7 +28,6 @@ from odradek.network.protocol.messages.init_producer_id import InitProducerIdReq
 from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from odradek.network.protocol.messages.leave_group import LeaveGroupRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
-from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -49,107 +41,16 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
-from odradek.timer._spares import MAX_SPARES
+from tests.cluster.hanging_site import NEVER_STALLED, SESSION_MS, outcome, send, values, write
+from tests.cluster.hanging_site import site as site
 from tests.support import wire
-from tests.support.cluster import HOST, Cluster
 from tests.support.commands import run
 from tests.support.disks import FailingDisk
-from tests.support.kafka4 import KAFKA4
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.replication import IdempotentLoad, log_content, read_back, seen_partitions, wait_in_sync
-from tests.support.share_member import ACCEPT, ShareMember, ShareSession, new_group, ranges
-from tests.support.spoiling import evict
 
 pytestmark = linux_only("the library that makes calls hang is preloaded")
-
-STALL_MS = 4_000
-SESSION_MS = 3_000
-SETTINGS = {
-    "auto.leader.rebalance.enable": "false",
-    "group.initial.rebalance.delay.ms": "0",
-    "group.min.session.timeout.ms": str(SESSION_MS),
-    "replica.lag.time.max.ms": "3000",
-}
-STALLED_SOON = {"odradek.disk.stall.timeout.ms": str(STALL_MS)}
-NEVER_STALLED = {"odradek.disk.stall.timeout.ms": "600000"}
-
-
-class Site(Cluster):
-    """Broker 0 is the controller. The first log directory of `victim` is the `disk`."""
-
-    def __init__(self, directory, zookeeper, brokers, victim, directories, settings, everywhere):
-        own = STALLED_SOON | settings | {"odradek.http.port": str(free_ports(1)[0])}
-        super().__init__(["odradek"] * brokers, directory, zookeeper, SETTINGS | settings, {victim: own})
-        self.victim = self.brokers[victim]
-        self.disk = FailingDisk(self.victim.data, self.victim.environment)
-        others = [each for each in self.brokers if everywhere and each is not self.victim]
-        self.disks = [self.disk, *(FailingDisk(each.data, each.environment) for each in others)]
-        if directories == 2:
-            self.victim.settings["log.dirs"] += f",{self.victim.directory / 'other'}"
-
-    def topic_in(self, directory, replicas=None, **options):
-        """A topic of one partition that the victim keeps in its first or second log directory."""
-        while True:
-            topic = self.create_topic(None, [replicas or (self.victim.broker_id,)], **options)
-            if self.victim.replica(topic, 0).parent == self.victim.log_dirs[directory]:
-                assert not write(self.brokers[(replicas or (self.victim.broker_id,))[0]], topic).error_code
-                return topic
-
-    def evict(self, topic):
-        """Recent records in the page cache are read on the event loop. These have to come from the disk."""
-        for path in self.victim.replica(topic, 0).glob("*.log"):
-            evict(path)
-
-    def get(self, path):
-        try:
-            with urlopen(f"http://{HOST}:{self.victim.settings['odradek.http.port']}{path}", timeout=30) as page:
-                return page.status, page.read().decode()
-        except HTTPError as error:
-            with error:
-                return error.code, error.read().decode()
-
-    def metric(self, name):
-        return float(re.search(rf"^kafka_log_logmanager_{name} (\S+)", self.get("/metrics")[1], re.M)[1])
-
-    def wait_hanging(self):
-        eventually(lambda: self.disk.is_hanging, "a call that hangs")
-
-    def threads(self):
-        return len(list(Path(f"/proc/{self.victim.process.pid}/task").iterdir()))
-
-
-@pytest.fixture
-def site(tmp_path, chroot):
-    with contextlib.ExitStack() as stack:
-
-        def start(brokers=1, victim=0, directories=2, settings=None, everywhere=False):
-            cluster = Site(tmp_path, chroot, brokers, victim, directories, settings or {}, everywhere)
-            stack.callback(cluster.kill)
-            for group in (cluster.brokers[:1], cluster.brokers[1:]):
-                for broker in group:
-                    broker.start()
-                cluster.wait_ready()
-            cluster.connect = lambda: stack.enter_context(wire.connected(cluster.victim))
-            return cluster
-
-        yield start
-
-
-def write(broker, topic, acks=-1):
-    return wire.produce(broker, topic, wire.batch([b"v"]), acks=acks)
-
-
-def send(connection, topic, value=b"v", acks=1):
-    connection.send_request(wire.produce_request(topic, wire.batch([value]), acks=acks), wire.PRODUCE_VERSION)
-
-
-def outcome(connection):
-    return connection.receive_response().responses[0].partition_responses[0]
-
-
-def values(broker, topic):
-    return [bytes(record.value) for record in wire.records_of(wire.fetch(broker, topic, 0))]
 
 
 def join_request(group):
@@ -457,112 +358,6 @@ def test_the_requests_that_wait_are_bounded(site):
     assert sorted(outcome(each).base_offset for each in (stuck, *waiting)) == list(range(1, len(waiting) + 2))
 
 
-def share_members(cluster, topic, count):
-    """Of one group, with open sessions. The first has acquired the topic's record."""
-    first = ShareMember(cluster.victim, new_group(cluster.victim), topic)
-    first.close()
-    members = [ShareSession(cluster.connect(), first.group, first.topic_id) for _ in range(count)]
-    assert members[0].acquire() == [(0, 0, 1)]
-    assert not any(ranges(each.fetch()) for each in members[1:])
-    return members
-
-
-def shared(member):
-    return member.connection.receive_response().responses[0].partitions[0]
-
-
-def share_members_with_state_in(cluster, topic, directory):
-    """Two of a group whose state of the topic is in the victim's first or second log directory."""
-    while True:
-        members = share_members(cluster, topic, 2)
-        count = sum(len(list(each.glob(f"{SHARE_TOPIC}-*"))) for each in cluster.victim.log_dirs)
-        number = _partition(ShareKey(members[0].group, members[0].topic_id, 0), count)
-        if cluster.victim.replica(SHARE_TOPIC, number).parent == cluster.victim.log_dirs[directory]:
-            return members
-
-
-@pytest.mark.parametrize("state_directory", [0, 1])
-def test_share_requests_of_the_same_turn_are_served(site, state_directory):
-    cluster = site(settings=NEVER_STALLED | KAFKA4)
-    broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
-    (stuck,) = share_members(cluster, slow, 1)
-    before, after = share_members_with_state_in(cluster, healthy, state_directory)
-    assert not write(broker, slow).error_code
-    assert not write(broker, healthy).error_code
-    broker.pause()  # so that one turn reads them all
-    cluster.disk.hang("read")
-    before.connection.send_request(before.fetch_request((0, 0, ACCEPT), max_records=0), 2)
-    for member in (stuck, after):
-        member.connection.send_request(member.fetch_request(), 2)
-    broker.resume()
-    cluster.wait_hanging()
-    assert ranges(shared(after)) == [(1, 1, 1)]
-    if state_directory == 0:  # the acknowledgement needs the hung directory
-        cluster.disk.recover()
-    assert shared(before).acknowledge_error_code == ErrorCode.NONE
-    cluster.disk.recover()
-    assert ranges(shared(stuck)) == [(1, 1, 1)]
-
-
-def test_share_consumers_do_not_queue_behind_a_read_that_hangs(site):
-    cluster = site(settings=NEVER_STALLED | KAFKA4)
-    broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
-    holder, stuck, *others = share_members(cluster, slow, 62)
-    assert not write(broker, slow).error_code
-    cluster.disk.hang("read")
-    stuck.connection.send_request(stuck.fetch_request(), 2)
-    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a blocked directory")
-    threads = cluster.threads()
-    for member in others:
-        assert member.fetch().error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    for member in others[:3]:
-        member.send_fetch(epoch=-1, topics=[])
-        joined = ShareSession(member.connection, member.group, member.topic_id)
-        assert joined.fetch().error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    assert holder.acknowledge((0, 0, ACCEPT)) == ErrorCode.KAFKA_STORAGE_ERROR
-    assert not write(broker, healthy).error_code
-    assert cluster.metric("stalledlogdirectorycount") == 0
-    assert cluster.threads() < threads + 5
-    cluster.disk.recover()
-    assert ranges(shared(stuck)) == [(1, 1, 1)]
-    eventually(lambda: "has lasted" not in cluster.get("/health/ready")[1], "the directory to respond")
-    assert holder.acknowledge((0, 0, ACCEPT)) == ErrorCode.NONE
-
-
-def test_a_share_consumers_read_of_old_records_delays_no_producer(site):
-    cluster = site(directories=1, settings=NEVER_STALLED | KAFKA4)
-    broker, topic = cluster.victim, cluster.topic_in(0)
-    (member,) = share_members(cluster, topic, 1)
-    for _ in range(3):
-        assert not wire.produce(broker, topic, wire.batch([bytes(600_000)])).error_code
-    wire.pause(2.5)  # until the records are old
-    cluster.evict(topic)
-    cluster.disk.hang("read")
-    assert not ranges(member.fetch())
-    cluster.wait_hanging()
-    for _ in range(4):
-        assert not write(broker, topic).error_code
-        wire.pause(0.25)
-    cluster.disk.recover()
-    assert member.acquire()[0][0] == 1
-
-
-def test_acknowledgements_keep_no_thread_behind_a_write_of_share_state_that_hangs(site):
-    cluster = site(settings=NEVER_STALLED | KAFKA4 | {"share.coordinator.state.topic.num.partitions": "1"})
-    broker, healthy = cluster.victim, cluster.topic_in(1)
-    stuck, *others = members = [share_members(cluster, healthy, 1)[0] for _ in range(MAX_SPARES + 12)]
-    assert broker.replica(SHARE_TOPIC, 0).parent == broker.data
-    cluster.disk.hang()
-    stuck.connection.send_request(stuck.fetch_request((0, 0, ACCEPT), max_records=0), 2)
-    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a blocked directory")
-    for member in others:
-        member.connection.send_request(member.fetch_request((0, 0, ACCEPT), max_records=0), 2)
-    for _ in range(2):
-        assert not write(broker, healthy).error_code
-    cluster.disk.recover()
-    assert {shared(member).acknowledge_error_code for member in members} == {ErrorCode.NONE}
-
-
 def test_a_response_hangs_in_sendfile(site):
     cluster = site(settings=NEVER_STALLED)
     broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
@@ -728,62 +523,6 @@ def test_a_disk_hangs_under_load(site, calls):
     load.check(read_back(cluster, topic, 8))
 
 
-def test_the_sync_of_a_rolled_segment_hangs_on_all_replicas_and_nothing_happens(site):
-    cluster = site(brokers=3, directories=1, settings=STALLED_SOON, everywhere=True)
-    broker, rolled = cluster.victim, cluster.topic_in(0, (0, 1, 2), min_isr=2, configs={"segment.bytes": "1048576"})
-    other = cluster.topic_in(0, (0, 2, 1), min_isr=3)
-    for disk in cluster.disks:
-        disk.hang("sync")
-    for _ in range(3):
-        assert not wire.produce(broker, rolled, wire.batch([bytes(400_000)])).error_code
-    eventually(lambda: all(disk.is_hanging for disk in cluster.disks), "the syncs")
-    for _ in range(2 * STALL_MS // 250):
-        assert [write(broker, topic).error_code for topic in (rolled, other)] == [ErrorCode.NONE] * 2
-        wire.pause(0.25)
-    assert [seen_partitions(broker, topic)[0] for topic in (rolled, other)] == [(0, {0, 1, 2}, {0, 1, 2})] * 2
-    assert cluster.get("/health/ready")[0] == 200
-
-
-@pytest.mark.parametrize("request_kind", ["fetch", "search"])
-def test_reads_of_old_records_hang_and_delay_only_their_readers(site, request_kind):
-    """More of them than the handler pool can have threads."""
-    cluster = site(directories=1, settings=NEVER_STALLED)
-    broker, old, other = cluster.victim, cluster.topic_in(0), cluster.topic_in(0)
-    by_time = [ListOffsetsTopic(name=old, partitions=[ListOffsetsPartition(timestamp=1)])]
-    stuck = [cluster.connect() for _ in range(MAX_SPARES + 20)]
-    cluster.evict(old)
-    cluster.disk.hang("read")
-    for connection in stuck:
-        if request_kind == "fetch":
-            connection.send_request(wire.fetch_request(old, 0), wire.FETCH_VERSION)
-        else:
-            connection.send_request(ListOffsetsRequest(replica_id=-1, topics=by_time), 5)
-    cluster.wait_hanging()
-    for _ in range(8):
-        assert [write(broker, topic).error_code for topic in (old, other)] == [ErrorCode.NONE] * 2
-        assert wire.list_offset(broker, old, -1).error_code == ErrorCode.NONE
-        wire.pause(0.25)
-    cluster.disk.recover()
-    response = stuck[0].receive_response()
-    if request_kind == "fetch":
-        assert wire.records_of(response.responses[0].partitions[0])
-    else:
-        assert response.topics[0].partitions[0].offset == 0
-
-
-@pytest.mark.parametrize("directories", [1, 2])
-def test_slow_writes_cost_no_follower_its_connection(site, directories):
-    cluster = site(brokers=3, directories=directories)
-    topics = {cluster.connect(): cluster.topic_in(0, (0, 1, 2), min_isr=3) for _ in range(4)}
-    cluster.disk.hang("write slow")
-    for connection, topic in [*topics.items()] * 5:
-        send(connection, topic, acks=-1)
-    for connection, topic in topics.items():
-        assert [outcome(connection).base_offset for _ in range(5)] == [1, 2, 3, 4, 5]
-        assert seen_partitions(cluster.victim, topic)[0] == (0, {0, 1, 2}, {0, 1, 2})
-    assert "does not respond to its request" not in cluster.victim.process.log_file.read_text()
-
-
 def test_a_broker_with_a_stalled_disk_obeys_sigterm(site):
     cluster = site()
     topic = cluster.topic_in(0)
@@ -818,37 +557,3 @@ def test_a_controller_whose_stop_waits_for_a_disk_is_replaced_meanwhile(site, ca
     cluster.victim.start()
     cluster.wait_ready()
     assert "not known to be as at a clean stop" not in cluster.victim.process.log_file.read_text()
-
-
-@pytest.mark.parametrize("event", ["creation", "deletion"])
-def test_syncs_hang_on_all_replicas_while_a_topic_comes_or_goes_and_the_others_are_served(site, event):
-    cluster = site(brokers=3, directories=1, settings=STALLED_SOON, everywhere=True)
-    broker, old, other = cluster.victim, cluster.topic_in(0, (0, 1, 2)), cluster.topic_in(0, (0, 1, 2), min_isr=3)
-    for disk in cluster.disks[event == "creation" :]:  # the leader takes the first write, and its followers cannot
-        disk.hang("sync")
-    if event == "creation":
-        assert not write(broker, cluster.create_topic(None, [(0, 1, 2)]), acks=1).error_code
-    else:
-        cluster.delete_topic(old)
-    eventually(lambda: all(disk.is_hanging for disk in cluster.disks[1:]), "the syncs")
-    for _ in range(2 * STALL_MS // 250):
-        assert not write(broker, other).error_code
-        wire.pause(0.25)
-    assert seen_partitions(broker, other)[0] == (0, {0, 1, 2}, {0, 1, 2})
-    assert not any("is stalled" in each.process.log_file.read_text() for each in cluster.brokers)
-    if event == "deletion":
-        assert "does not respond" not in run("cluster", "health", "--bootstrap-server", broker.address).out
-
-
-def test_a_first_write_that_waits_for_the_sync_of_its_topic_id_is_reported(site):
-    cluster = site(directories=1)
-    stuck, other = cluster.connect(), cluster.topic_in(0)
-    cluster.disk.hang("sync")
-    topic = cluster.create_topic()
-    cluster.wait_hanging()
-    send(stuck, topic)
-    assert not write(cluster.victim, other).error_code
-    eventually(lambda: cluster.metric("stalledlogdirectorycount") == 1, "a stalled directory")
-    assert f"{topic}-0/partition.metadata" in cluster.get("/health/ready")[1]
-    cluster.disk.recover()
-    assert outcome(stuck).base_offset == 0
