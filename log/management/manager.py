@@ -15,7 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.log._directory.admission import GO, Use
-from odradek.log._directory.log_dir import LogDir
+from odradek.log._directory.log_dir import Lane, LogDir
 from odradek.log._disk import watched
 from odradek.log.cleaner.cleaner_threads import CleanerConfig, LogCleaner
 from odradek.log.config import LogConfig
@@ -249,7 +249,9 @@ class LogManager:
         if self.cleaner is not None:
             self.cleaner.shutdown()
         self._deletions.stop()
-        online = [each for each in self._locked() if each.is_online]  # a failed one must be recovered, and may hang
+        online = self._online()
+        for failed in (each for each in self._locked() if each not in online):  # it must be recovered, and may hang
+            failed.submit(Lane.DELETE, partial(self._handle_failure, failed.path))
         for log_dir in online:
             path = log_dir.path
             try:

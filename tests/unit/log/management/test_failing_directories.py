@@ -49,6 +49,16 @@ def test_a_failing_directory_goes_offline_and_the_others_go_on(tmp_path: Path, m
     assert contents(recovered) == [(0, b"before")]
 
 
+def test_a_stop_right_after_a_failure_closes_the_directory_without_marking_it_clean(tmp_path: Path) -> None:
+    manager = Broker(tmp_path / "x", tmp_path / "y").start()
+    log = new(manager, A0)
+    manager.report_failure(log.parent_dir, "broken")
+    manager.shutdown()
+    assert log.offline
+    assert not manager.env.disks[log.parent_dir].is_locked
+    assert not Path(log.parent_dir, ".kafka_cleanshutdown").exists()
+
+
 def test_without_a_handler_the_manager_takes_the_directory_offline_itself(tmp_path: Path) -> None:
     broker = Broker(tmp_path / "x", tmp_path / "y", on_dir_failure=None)
     manager = broker.start()
