@@ -10,13 +10,12 @@ import logging
 from collections.abc import Callable
 from functools import partial
 
-from odradek.broker.replication._availability import admit, allowed_lag_ms, when_free
+from odradek.broker.replication._availability import allowed_lag_ms, may_propose_isr, when_free
 from odradek.broker.replication._replica import events
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, event_of
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import IsrState, LeaderAndIsr, LeaderRecoveryState, PendingExpandIsr
 from odradek.broker.replication.partition import Partition
-from odradek.log._directory.admission import REFUSE, Use
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -171,7 +170,7 @@ def propose(
     assert new <= set(partition.assignment), f"{name}: {isr} has members with no replica here"
     assert local in isr, f"{name}: {isr} does not include the leader"
     log = partition.log
-    if log is None or log.offline or admit(Use.FOLLOW, log) is REFUSE:
+    if log is None or not may_propose_isr(log):
         return None
     own = partition.replica.state
     min_isr = log.config.min_insync_replicas if own.guidance.is_guarded or own.has_eligible else None
