@@ -35,7 +35,7 @@ _PRODUCER_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.U
 
 def refusal_of(topic: str | None, required_acks: int, internal_topics_allowed: bool) -> ErrorCode | None:
     """The error of an append that is refused whatever its records are."""
-    if not -1 <= required_acks <= 1:
+    if required_acks not in (-1, 0, 1):
         return ErrorCode.INVALID_REQUIRED_ACKS
     if topic in INTERNAL_TOPICS and not internal_topics_allowed:
         return ErrorCode.INVALID_TOPIC_EXCEPTION

@@ -89,21 +89,19 @@ class FileRecords(MovableFile):
 
         Raises `OSError`; then the file's logical size is as before.
         """
-        file = self._file
-        if file is None:
-            file = self._open()
+        file = self._file or self._open()
         self.dirty = True
         self.unused = False
         position = self.size
-        size = len(records)
-        if position + size > MAX_FILE_SIZE:
+        end = position + len(records)
+        if end > MAX_FILE_SIZE:
             raise OSError(
-                f"{size} bytes do not fit into {self.path}, which has {position} bytes; the limit is {MAX_FILE_SIZE} "
-                "bytes"
+                f"{len(records)} bytes do not fit into {self.path}, which has {position} bytes; the limit is "
+                f"{MAX_FILE_SIZE} bytes"
             )
         pwrite_fully(file.fd, records, position)
         self.dirty = True  # again: a sync may have begun before the write
-        self.size = position + size
+        self.size = end
         return position
 
     def undo_append(self, size: int) -> None:

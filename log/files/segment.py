@@ -293,9 +293,7 @@ class LogSegment:
             raise SegmentOffsetOverflowError(self.base_offset, last_offset)
         position = self.records.append(records)
         try:
-            largest = self._max_timestamp
-            if largest is None:
-                largest = self.max_timestamp
+            largest = self._max_timestamp or self.max_timestamp
             if max_timestamp > largest.timestamp:
                 largest = _new(TimestampOffset, (max_timestamp, offset_of_max_timestamp))
             if self.bytes_since_last_index_entry > self.config.index_interval_bytes:
@@ -319,7 +317,7 @@ class LogSegment:
         """An entry in both indexes, or in none."""
         self.offset_index.append(last_offset, position)
         try:
-            self.time_index.maybe_append(largest.timestamp, largest.offset)
+            self.time_index.maybe_append(*largest)
         except (OSError, LogError):
             self.offset_index.drop_last()
             raise

@@ -56,12 +56,12 @@ class SparseIndex(IndexFile, Generic[E]):
 
     def last_entry(self) -> E:
         """The last entry, or that of an empty index."""
-        last = self._last
-        if last is None:
-            with self._lock:
-                last = self._peek_entry(self.entries - 1) if self.entries else self._none()
-                self._last = last
-        return last
+        return self._last or self._load_last_entry()
+
+    def _load_last_entry(self) -> E:
+        with self._lock:
+            self._last = self._peek_entry(self.entries - 1) if self.entries else self._none()
+            return self._last
 
     def reopen(self) -> None:
         """Take the entries, up to a preallocated tail, from the file that has the name now, or from an empty one."""

@@ -159,13 +159,10 @@ class OffsetCommits:
                     self._acknowledge(group, accepted, error, batch_offset, producer)
         if error:
             logger.debug("offsets of group %s were not stored: %s", group.group_id, error.name)
-            error = told(Caller.OFFSET_COMMIT, error)
+            results = dict.fromkeys(accepted, told(Caller.OFFSET_COMMIT, error))
         else:
             self._meters.offset_commits.mark(len(accepted))
-        if type(accepted) is SeriesOffsets and not error:
-            results = accepted.series.successes
-        else:
-            results = dict.fromkeys(accepted, error)
+            results = accepted.series.successes if type(accepted) is SeriesOffsets else dict.fromkeys(accepted, error)
         on_done({**refused, **results} if refused else results)
 
     def _acknowledge(

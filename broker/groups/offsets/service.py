@@ -80,7 +80,7 @@ class OffsetService:
             committer, offsets, _ = commit
             if (group_id := committer.group_id) not in groups:
                 group = self._owned.served(partition, group_id)
-                if group is None or not isinstance(group, GroupBase):
+                if not isinstance(group, GroupBase):
                     group, error = self._group_for_commit(committer, offsets)
                     if group is None:
                         refused.append((commit, error))
