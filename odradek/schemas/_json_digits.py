@@ -9,14 +9,14 @@ from typing import Any
 from odradek.network.json_text import RoundedFloat, parse_number
 
 
-def _finite_number(text: str) -> float:
+def finite_number(text: str) -> float:
     number = parse_number(text)
     if math.isinf(number):
         raise ValueError(f"{text:.60} is beyond the range of a double")
     return number
 
 
-parse_with_digits = json.JSONDecoder(parse_float=_finite_number).decode
+parse_with_digits = json.JSONDecoder(parse_float=finite_number).decode
 """Gives a number with more digits as a `RoundedFloat`. `json.loads` would build a decoder for every text."""
 
 

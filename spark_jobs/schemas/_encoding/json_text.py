@@ -12,6 +12,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from odradek.schemas._json_digits import finite_number
 from odradek.schemas._json_nodes import Node
 from odradek.schemas._json_translations import kept_validator, translation
 from odradek.schemas._json_validation import matcher, translated
@@ -191,7 +192,7 @@ def _checked_text(text: bytes) -> bytes:
         raise ValueError(f"JSON has no {word}")
 
     try:
-        json.loads(text.decode(), parse_constant=refuse)
+        json.loads(text.decode(), parse_float=finite_number, parse_constant=refuse)
     except ValueError as error:
         raise ValueError(f"the schema allows several types here, so the string must be JSON text: {error}") from None
     return text

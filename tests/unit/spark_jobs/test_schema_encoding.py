@@ -91,6 +91,7 @@ SHORT = {"type": "fixed", "name": "F", "size": 1}
         (JSON, {"type": "integer", "minimum": 0}, pa.int64(), 0, -1, "must be bigger than or equal to 0"),
         (JSON, {"type": "string"}, pa.string(), '"\\\n\0é', None, "null is not allowed"),
         (JSON, {}, pa.string(), "[1]", '1, "y": 2', "must be JSON text"),
+        (JSON, {}, pa.string(), "[1]", "[1e400]", "1e400 is beyond the range of a double"),
     ],
 )
 def test_a_value_that_does_not_fit_fails_only_its_record(kind, field, column, good, bad, reason):
@@ -115,6 +116,27 @@ def test_types_and_fields_that_cannot_fit_are_refused_with_their_path(kind, fiel
     not_text = pa.StructArray.from_arrays([pa.array([b"a", b"\xff"]).view(pa.string())], ["X"])
     records, errors = encode(schema, not_text)
     assert (decoded(schema, records)[0].to_pylist(), list(errors)) == ([{"x": "a"}, None], [1])
+
+
+NODE = {
+    "type": "record",
+    "name": "N",
+    "fields": [{"name": "x", "type": ["null", "N"]}, {"name": "d", "type": "double"}],
+}
+STRUCT = """syntax = "proto3"; import "google/protobuf/struct.proto";
+message M { google.protobuf.Struct x = 1; double d = 2; }"""
+
+
+@pytest.mark.parametrize(
+    "schema", [Schema(1, AVRO, json.dumps(NODE)), Schema(1, PROTOBUF, STRUCT)], ids=[AVRO, PROTOBUF]
+)
+def test_a_number_in_json_text_does_not_become_infinity(schema):
+    _, errors = encode(
+        schema, pa.array([{"x": f'{{"x": null, "d": {text}}}', "d": 0.0} for text in ("1e300", "-1e400")])
+    )
+    assert list(errors) == [1]
+    assert "field x" in errors[1]
+    assert "-1e400 is beyond the range of a double" in errors[1]
 
 
 def test_avro_defaults_and_recursion():
