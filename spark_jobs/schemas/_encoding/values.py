@@ -111,10 +111,10 @@ def present(write: Write, *, is_required: bool) -> Write:
     return write_present
 
 
-def mismatch(kind: pa.DataType, wanted: str) -> ValueError:
+def mismatch(kind: pa.DataType, wanted: str, remedy: str = "convert it with cast(), or drop it") -> ValueError:
     from odradek.spark_jobs.schemas.apply import spark_type
 
-    return ValueError(f"the type {spark_type(kind).simpleString():.200} cannot be written as {wanted}")
+    return ValueError(f"the type {spark_type(kind).simpleString():.200} cannot be written as {wanted}; {remedy}")
 
 
 @contextlib.contextmanager

@@ -106,7 +106,9 @@ def test_a_value_that_does_not_fit_fails_only_its_record(kind, field, column, go
 @pytest.mark.parametrize(("kind", "field"), [(AVRO, "string"), (PROTOBUF, "string"), (JSON, {"type": "string"})])
 def test_types_and_fields_that_cannot_fit_are_refused_with_their_path(kind, field):
     schema = record(kind, field)
-    with pytest.raises(UnsupportedSchemaError, match="field x: the type bigint cannot be written as string"):
+    with pytest.raises(
+        UnsupportedSchemaError, match="field x: the type bigint cannot be written as string; convert it"
+    ):
         writer(schema, pa.struct([("x", pa.int64())]), None)
     with pytest.raises(UnsupportedSchemaError, match="field y: the schema lacks it"):
         writer(schema, pa.struct([("x", pa.string()), ("y", pa.string())]), None)

@@ -99,7 +99,7 @@ def _first_message(schema: Schema) -> Any:
 def _numbered(kind: pa.DataType, name: str, earlier: Descriptors) -> _Message:
     """Give each field its own type and its latest number. A new field gets a number that no version has used."""
     if not pa.types.is_struct(kind):
-        raise v.mismatch(kind, "a Protobuf message; put it in a struct")
+        raise v.mismatch(kind, "a Protobuf message", "put it in a struct")
     used = [each.part for each in within(earlier, _used_numbers)]
     free, taken, fields = max((each.stop for each in used), default=1), set(kind.names), []
     for each in kind:
