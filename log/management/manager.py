@@ -15,7 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.log._directory.admission import GO, Use
-from odradek.log._directory.log_dir import Lane, LogDir
+from odradek.log._directory.log_dir import LogDir
 from odradek.log._disk import watched
 from odradek.log.cleaner.cleaner_threads import CleanerConfig, LogCleaner
 from odradek.log.config import LogConfig
@@ -249,15 +249,13 @@ class LogManager:
         if self.cleaner is not None:
             self.cleaner.shutdown()
         self._deletions.stop()
-        online = self._online()
-        for failed in (each for each in self._locked() if each not in online):  # it must be recovered, and may hang
-            failed.submit(Lane.DELETE, partial(self._handle_failure, failed.path))
+        online = [each for each in self._locked() if each.is_online]  # a failed one must be recovered, and may hang
         for log_dir in online:
             path = log_dir.path
             try:
                 clean = self._close_logs(path, adds_threads)
                 self.maintenance.checkpoint(path)
-                if clean and (log_dir.had_clean_shutdown or log_dir.loading_finished):
+                if clean and log_dir.is_online and (log_dir.had_clean_shutdown or log_dir.loading_finished):
                     if self.on_clean_stop is not None:
                         self.on_clean_stop(path, self._table.in_dir(path))
                     log_dir.write_clean_shutdown_marker()

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import os
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -49,14 +50,21 @@ def test_a_failing_directory_goes_offline_and_the_others_go_on(tmp_path: Path, m
     assert contents(recovered) == [(0, b"before")]
 
 
-def test_a_stop_right_after_a_failure_closes_the_directory_without_marking_it_clean(tmp_path: Path) -> None:
+def test_a_stop_does_not_wait_for_a_failed_directory(tmp_path: Path) -> None:
     manager = Broker(tmp_path / "x", tmp_path / "y").start()
-    log = new(manager, A0)
-    manager.report_failure(log.parent_dir, "broken")
+    bad, good = new(manager, A0), new(manager, A1)
+    manager.report_failure(bad.parent_dir, "broken")
+    with ThreadPoolExecutor(1) as pool, bad.lock:  # as during a write that hangs
+        pool.submit(manager.shutdown).result(30)
+    assert [str(each.parent) for each in tmp_path.glob("*/.kafka_cleanshutdown")] == [good.parent_dir]
+
+
+def test_a_directory_that_fails_during_the_stop_is_not_marked_as_clean(tmp_path: Path, monkeypatch) -> None:
+    manager = Broker(tmp_path / "x", tmp_path / "y").start()
+    bad, good = new(manager, A0), new(manager, A1)
+    monkeypatch.setattr(manager.maintenance, "checkpoint", lambda _: manager.report_failure(bad.parent_dir, "broken"))
     manager.shutdown()
-    assert log.offline
-    assert not manager.env.disks[log.parent_dir].is_locked
-    assert not Path(log.parent_dir, ".kafka_cleanshutdown").exists()
+    assert [str(each.parent) for each in tmp_path.glob("*/.kafka_cleanshutdown")] == [good.parent_dir]
 
 
 def test_without_a_handler_the_manager_takes_the_directory_offline_itself(tmp_path: Path) -> None:
