@@ -213,7 +213,9 @@ class _Loader:
         if self.config.remote_storage_enable:
             log_start = max(start_checkpoint, self._start_by_epochs(first) if stored_start is None else stored_start)
         if not self.deleting:
-            self._check_epochs(local_start, recovery_point, end)
+            # Epochs that were restored only from an unrecorded start would confirm that start to the next run.
+            is_tiered = self.config.remote_storage_enable
+            self._check_epochs(local_start if is_tiered else max(self.recorded_start, first), recovery_point, end)
         self.producers.remove_stray_snapshots(self.segments.base_offsets())
         # Rebuilding a segment drops the snapshots after it; then "no snapshot" no longer means "no producers".
         # Nor does it for a log with records, whose clean stop wrote one.

@@ -119,17 +119,18 @@ def _inherit_start(log: PartitionLog) -> None:
     """Kafka and releases before 0.4.0 record no start, but they cut the leader epochs at the one that they serve.
 
     Files that were lost since, and a changed checkpoint, move the start without the epochs. Only a start inside a
-    segment shows a deletion, since the files before another may have been missing then. The epochs begin after the
-    start if that run was killed before it had checkpointed a deletion.
+    segment shows a deletion, since the files before another may have been missing then.
+
+    A run that was killed soon after a deletion has cut the epochs, but not checkpointed the start. Such a cut lies
+    inside an epoch, unlike the beginning of a file that was lost and begun again at an election.
     """
     start = log.notes.inherited_start = log.log_start_offset
-    served = log.leader_epoch_cache.loaded_start
-    if served is None or served < start:
-        return
-    if served == start > (log.local.segments.first_base_offset or 0):
+    epochs, first = log.leader_epoch_cache, log.local.segments.first_base_offset or 0
+    cut = epochs.loaded_start or 0
+    if cut == start > first:
         log.maybe_increment_log_start_offset(start, "the last run has deleted the records before it")
-    else:
-        log.pass_missing_files(start, "the last run began there")
+    elif cut == start or (start < cut < log.log_end_offset and epochs.epoch_at(cut - 1) == epochs.epoch_at(cut)):
+        log.pass_missing_files(min(start, first), "the last run began there")
 
 
 def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int) -> Doubt:
