@@ -29,8 +29,9 @@ def run_until(step, is_done, state=str):
 
 
 def shop(bug, kafka, name, protocol, has_bug):
-    """Sends three orders."""
-    producer = Producer({**kafka.client_config, **(bug if has_bug else {"enable.idempotence": True}), "log_level": 0})
+    """Sends three orders. When librdkafka bootstraps again, it sometimes resends one, whatever `retries` says."""
+    settings = {"log_level": 0, "metadata.recovery.strategy": "none"}
+    producer = Producer(kafka.client_config | settings | (bug if has_bug else {"enable.idempotence": True}))
     for order in ORDERS[:3]:
         producer.produce(name, order)
         assert producer.flush(PATIENCE_S) == 0

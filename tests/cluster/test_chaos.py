@@ -157,7 +157,11 @@ def test_a_stream_reaches_other_clients_through_two_brokers(two_brokers, seed):
         assert producer.flush(PATIENCE_S) == 0
         assert sorted(stored(two_brokers, topic)) == sorted(sent)
         with contextlib.closing(read(two_brokers.bootstrap_servers, topic)) as polls:
-            run_until(lambda: received.update(next(polls)), lambda: received == sent)
+            run_until(
+                lambda: received.update(next(polls)),
+                lambda: received == sent,
+                lambda: f"{read.__name__}, which got {len(received)} records",
+            )
 
     readers = {fresh_name(): each for each in (read_with_confluent_kafka, read_with_kafka_python, read_with_aiokafka)}
     for topic in readers:
