@@ -141,7 +141,8 @@ def read_with_aiokafka(servers, topic):
 
 @pytest.fixture(scope="module")
 def two_brokers():
-    with Cluster(2, {"offsets.topic.num.partitions": 2}) as made:
+    """Without the delay, kafka-python joins twice, and loses its assignment if a poll ends during the second join."""
+    with Cluster(2, {"offsets.topic.num.partitions": 2, "group.initial.rebalance.delay.ms": 1_000}) as made:
         yield made
 
 
