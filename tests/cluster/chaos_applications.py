@@ -168,6 +168,14 @@ def checkpoints(kafka, name, protocol, has_bug):
         run_until(step, lambda: seen == set(ORDERS), lambda: (seen, consumer.position(consumer.assignment())))
 
 
+async def stop_aiokafka(consumer):
+    """aiokafka 0.15 raises, and leaves its connections open, if `stop` interrupts the pause after a broken fetch."""
+    try:
+        await consumer.stop()
+    except asyncio.CancelledError:
+        await consumer._client.close()
+
+
 async def async_checkpoints(kafka, name, has_bug):
     """The same in a task on aiokafka, which commits its positions."""
     await kafka.aio.create_topic(topic := f"{name}-wide", 2)
@@ -192,12 +200,15 @@ async def async_checkpoints(kafka, name, has_bug):
     settings = {"group_id": name, "client_id": name, "enable_auto_commit": False, "auto_offset_reset": "earliest"}
     consumer = AIOKafkaConsumer(bootstrap_servers=kafka.bootstrap_servers, **settings)
     consumer.subscribe([topic], listener=Listener())
-    async with consumer:
+    try:
+        await consumer.start()
         task = asyncio.create_task(work())
         await kafka.aio.wait_for_assignment(name)
         for partition in range(2):
             await kafka.aio.produce(topic, *ORDERS[partition::2], partition=partition)
         await asyncio.wait_for(task, PATIENCE_S)
+    finally:
+        await stop_aiokafka(consumer)
 
 
 PRODUCERS = {

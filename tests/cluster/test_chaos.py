@@ -12,7 +12,7 @@ from kafka import KafkaConsumer
 from odradek import Cluster
 from odradek.dev._faults.chaos import Run
 from odradek.dev._faults.kinds import BY_EVENT, DELIVERIES
-from tests.cluster.chaos_applications import CASES, PATIENCE_S, RELAYS, run_until, stored
+from tests.cluster.chaos_applications import CASES, PATIENCE_S, RELAYS, run_until, stop_aiokafka, stored
 from tests.cluster.test_pytest_plugin import run_pytest
 from tests.support.wire import fresh_name
 
@@ -136,7 +136,7 @@ def read_with_aiokafka(servers, topic):
                     each.value for records in runner.run(consumer.getmany(timeout_ms=200)).values() for each in records
                 ]
         finally:
-            runner.run(consumer.stop())
+            runner.run(stop_aiokafka(consumer))
 
 
 @pytest.fixture(scope="module")
