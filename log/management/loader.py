@@ -213,9 +213,7 @@ class _Loader:
         if self.config.remote_storage_enable:
             log_start = max(start_checkpoint, self._start_by_epochs(first) if stored_start is None else stored_start)
         if not self.deleting:
-            # Epochs that were restored only from an unrecorded start would confirm that start to the next run.
-            is_tiered = self.config.remote_storage_enable
-            self._check_epochs(local_start if is_tiered else max(self.recorded_start, first), recovery_point, end)
+            self._check_epochs(local_start, recovery_point, end)
         self.producers.remove_stray_snapshots(self.segments.base_offsets())
         # Rebuilding a segment drops the snapshots after it; then "no snapshot" no longer means "no producers".
         # Nor does it for a log with records, whose clean stop wrote one.
@@ -225,6 +223,9 @@ class _Loader:
         return log_start, max(recovery_point, local_start), LogOffsetMetadata(end, active.base_offset, active.size)
 
     def _check_epochs(self, start: int, recovery_point: int, end: int) -> None:
+        if start < end and self.epochs.epoch_at(start) is None and not self.config.remote_storage_enable:
+            # Epochs that were restored only from an unrecorded start would confirm that start to the next run.
+            start = max(self.recorded_start, self.segments.first_base_offset or 0)
         _restore_epochs(self.epochs, self.segments, start, end)
         if _correct_epochs(self.epochs, self.segments, start, recovery_point, end):
             logger.warning("%s: the leader epoch checkpoint did not match the log, and has been rebuilt", self.tp)
