@@ -174,8 +174,9 @@ def test_the_testcontainers_example(release, upgraded):
 
 
 def test_the_pytest_examples(release, upgraded, tmp_path):
-    [tests] = examples(release / "docs" / "start" / "pytest.md")
-    assert "3 passed" in upgraded.run(upgraded.python, "-m", "pytest", cwd=write(tmp_path, {"test_it.py": tests}))
+    tests = "".join(examples(release / "docs" / "start" / "pytest.md"))
+    shown = upgraded.run(upgraded.python, "-m", "pytest", cwd=write(tmp_path, {"test_it.py": tests}))
+    assert f" {tests.count('def test_')} passed" in shown
 
 
 @pytest.mark.timeout(900)
