@@ -20,6 +20,11 @@ parse_with_digits = json.JSONDecoder(parse_float=finite_number).decode
 """Gives a number with more digits as a `RoundedFloat`. `json.loads` would build a decoder for every text."""
 
 
+def text_of(payload: bytes) -> str:
+    """Decodes bytes as `json.loads` does."""
+    return payload.decode(json.detect_encoding(payload), "surrogatepass")
+
+
 def has_rounded(value: Any) -> bool:
     parts = [value]
     for each in parts:

@@ -15,7 +15,7 @@ import pyarrow as pa
 
 from odradek.network.json_text import RoundedFloat
 from odradek.schemas._exact import json_double, json_integer
-from odradek.schemas._json_digits import parse_with_digits
+from odradek.schemas._json_digits import parse_with_digits, text_of
 from odradek.schemas._json_translations import kept_validator, translation
 from odradek.schemas.json_schema import parse_json_schema
 from odradek.schemas.registry import Schema
@@ -84,7 +84,7 @@ class JsonDecoder:
         """The parsed and validated JSON."""
         validate = remembered(self._validators, writer, kept_validator)
         try:
-            value = parse_with_digits(payload.decode(json.detect_encoding(payload), "surrogatepass"))
+            value = parse_with_digits(text_of(payload))
             validate(value)
             return value
         except (json.JSONDecodeError, UnicodeDecodeError) as error:

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import json
 from collections.abc import Iterator
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from odradek.schemas._json_digits import finite_number
+from odradek.schemas._json_digits import parse_with_digits, text_of
 from odradek.schemas.avro import parse_avro
 from odradek.schemas.avro_codec import AvroCodec
 from odradek.schemas.avro_hazards import endless
@@ -58,7 +57,7 @@ class _Planner:
             return self._record(avro, kind)
         if avro.kind == "record" and v.is_text(kind) and self._recursive:
             codec = AvroCodec(self._recursive, avro)
-            return lambda values: [values.each(lambda text: codec.encode(json.loads(text, parse_float=finite_number)))]
+            return lambda values: [values.each(lambda text: codec.encode(parse_with_digits(text_of(text))))]
         if avro.kind == "array" and pa.types.is_list(kind):
             return _blocks([self.value(avro.children[0], kind.value_type)])
         if avro.kind == "map" and pa.types.is_map(kind) and v.is_text(kind.key_type):

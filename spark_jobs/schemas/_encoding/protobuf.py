@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 
 from odradek.network.protocol.primitives import encode_unsigned_varint
 from odradek.schemas._exact import json_double
-from odradek.schemas._json_digits import finite_number
+from odradek.schemas._json_digits import finite_number, text_of
 from odradek.schemas._protobuf_values import serialized
 from odradek.schemas.avro_scalars import MAX_DECIMAL_DIGITS
 from odradek.schemas.framing import path_bytes
@@ -244,10 +244,11 @@ def _from_json(message: Any) -> Write:
     kind = message_factory.GetMessageClass(message)
     has_only_doubles = message.file.name == "google/protobuf/struct.proto"
     parse_int = (lambda digits: json_double(int(digits))) if has_only_doubles else None
+    parse = json.JSONDecoder(parse_float=finite_number, parse_int=parse_int).decode
 
     def encode(text: bytes) -> bytes:
         try:
-            value = json.loads(text, parse_float=finite_number, parse_int=parse_int)
+            value = parse(text_of(text))
             return serialized(json_format.ParseDict(value, kind(), descriptor_pool=message.file.pool))
         except Exception as error:  # ParseError, EncodeError, and TypeError for a value of the wrong shape
             raise ValueError(f"the JSON text is not a {message.full_name}: {error}") from None
