@@ -21,15 +21,18 @@ _GENERATED_FILES = [
     for path in sorted((ROOT / "tests").rglob("test_*.py"))
     if _DRAWS.search(path.read_text(encoding="utf-8"))
 ]
+_BY_TEST = ["--dist", "load", "--maxschedchunk", "1"]
+"""A suite that is one file of independent tests would otherwise use one worker."""
 SPECIAL = {
     "generated": ({sized.VARIABLE: "full"}, ["-m", "not long", *_GENERATED_FILES]),
     "on-kafka": ({}, ["-m", "on_kafka", "tests"]),
     "bulk": ({"ODRADEK_TEST_BULK": "1"}, ["-m", "not on_kafka", *_BULK_FILES]),
     "fallback": ({"ODRADEK_NO_EXTENSIONS": "1"}, ["-m", "not on_kafka", "tests/unit/log", "tests/contract"]),
     "macos": ({"PYTHONPATH": str(ROOT / "tests" / "macos")}, ["-m", "portable"]),
-    "spark-versions": ({"ODRADEK_TEST_ALL_SPARKS": "1"}, ["tests/spark/test_releases.py"]),
+    "spark-versions": ({"ODRADEK_TEST_ALL_SPARKS": "1"}, [*_BY_TEST, "tests/spark/test_releases.py"]),
     "spark-tables": ({}, [f"tests/spark/{name}.py" for name in _TABLE_FILES]),
     "migration": ({}, ["tests/docker/migration.py"]),
+    "commands": ({}, [*_BY_TEST, "-m", "long", "tests/commands"]),
 }
 """Variables and pytest arguments of the suites that are not simply the long tests of some files."""
 
