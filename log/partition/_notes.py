@@ -29,7 +29,7 @@ class LogNotes:
     as_loaded: tuple[int, int, int] | None = None
     """Its end offset, size and fingerprint before retention and the cleaner began; until they have been compared."""
     inherited_start: int = -1
-    """The log start offset that another release left. It is recorded once a second replica has the same."""
+    """The log start offset that another release left. It counts as a deletion once no replica starts earlier."""
     has_local_front: bool = False
     """Of a tiered log: no deletion of local segments is recorded, and the store has not explained a later first one."""
     missing_below: int = 0

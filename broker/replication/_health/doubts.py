@@ -121,16 +121,18 @@ def _inherit_start(log: PartitionLog) -> None:
     Files that were lost since, and a changed checkpoint, move the start without the epochs. Only a start inside a
     segment shows a deletion, since the files before another may have been missing then.
 
-    A run that was killed soon after a deletion has cut the epochs, but not checkpointed the start. Such a cut lies
-    inside an epoch, unlike the beginning of a file that was lost and begun again at an election.
+    A run that was killed soon after a deletion has cut the epochs, but not checkpointed the start. Such a cut lies in
+    the first segment and inside an epoch. A file that was lost begins again at any batch, usually at an election.
     """
     start = log.notes.inherited_start = log.log_start_offset
-    epochs, first = log.leader_epoch_cache, log.local.segments.first_base_offset or 0
-    cut = epochs.loaded_start or 0
+    epochs, segments = log.leader_epoch_cache, log.local.segments
+    first, cut = segments.first_base_offset or 0, epochs.loaded_start or 0
+    is_in_first_segment = segments.floor(cut) is segments.first and cut < log.log_end_offset
     if cut == start > first:
         log.maybe_increment_log_start_offset(start, "the last run has deleted the records before it")
-    elif cut == start or (start < cut < log.log_end_offset and epochs.epoch_at(cut - 1) == epochs.epoch_at(cut)):
-        log.pass_missing_files(min(start, first), "the last run began there")
+    elif cut == first or (is_in_first_segment and epochs.epoch_at(cut - 1) == epochs.epoch_at(cut)):
+        log.pass_missing_files(first, "the last run began there")
+    log.store_start_soon()  # the next run inherits nothing
 
 
 def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int) -> Doubt:

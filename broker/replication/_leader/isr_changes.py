@@ -114,16 +114,19 @@ def _release_eligible(partition: Partition) -> None:
 
 
 def _check_front(partition: Partition) -> None:
-    """A leader whose log start is not recorded yields to an ISR member that has earlier records."""
+    """A leader whose log start is not recorded yields to an ISR member that has earlier records.
+
+    An inherited start counts as a deletion only once no follower has earlier records. That some follower starts there
+    too shows nothing, since it may have copied this log.
+    """
     log = partition.leader_log()
     if log is None or log.deleted_below == log.log_start_offset:
         return
     with partition.lock:
         own, followers = partition.replica.state, partition.remote_replicas
-        if any(
-            each.log_start_offset == log.notes.inherited_start == log.log_start_offset for each in followers.values()
-        ):
-            log.maybe_increment_log_start_offset(log.notes.inherited_start, "another replica starts there too")
+        earliest = min((each.log_start_offset for each in followers.values()), default=-1)  # -1 before a first fetch
+        if earliest == log.notes.inherited_start == log.log_start_offset:
+            log.maybe_increment_log_start_offset(earliest, "no replica has earlier records")
         members = (each for broker, each in followers.items() if broker in partition.isr_state.isr)
         start = min((each.log_start_offset for each in members if each.log_start_offset >= 0), default=None)
         if start is None or partition.leader_log() is not log:

@@ -79,8 +79,6 @@ class FollowerCuts:
 
     def _missing_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> range | None:
         with partition.lock:
-            if leader_start == log.log_start_offset == log.notes.inherited_start:
-                log.maybe_increment_log_start_offset(leader_start, "another replica starts there too")
             is_raised_by_start = log.high_watermark == log.log_start_offset
             log.lower_unrecorded_start(leader_start)
             if is_raised_by_start:

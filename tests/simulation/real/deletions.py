@@ -9,7 +9,8 @@ from odradek.controller.zk._eligible import eligibility_path
 from odradek.controller.zk._registrations import REGISTRATIONS
 from odradek.controller.zk.ops import Delete, SetData
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.real.lost_data import script
+from tests.simulation.real.files import File
+from tests.simulation.real.lost_data import EPOCHS, script
 from tests.simulation.real.scripted_site import CONFIG, LOG_STARTS, TP
 
 LOG_START = f"{paths.topic_partition(TP)}/log_start"
@@ -176,3 +177,23 @@ def a_segment_that_is_lost_during_an_upgrade_is_fetched_again(site):
     _upgrade(site)
     site.start(1, 2, 3)
     site.check_whole(1, 2, 3)
+
+
+@script
+def a_replica_that_copied_an_inherited_start_confirms_no_deletion(site):
+    """Broker 1 has run without its first segment before the upgrade. Only broker 3 still has those records."""
+    site.begin(min_insync_replicas=1)
+    second, epoch = site.log(1).local.segments.base_offsets()[1], site.log(1).latest_epoch
+    site.stop(3, 2, 1)
+    site.lose_segments(slice(0, 1), LOG_STARTS)
+    with site.disk() as (_, log):
+        log.names[EPOCHS] = File(b"0\n1\n%d %d\n" % (epoch, second))
+    _upgrade(site)
+    site.wipe(2)
+    site.start(1, 2)
+    site.settle(1, 2)
+    assert site.log(2).log_start_offset == second
+    site.start(3)
+    site.settle(1, 2, 3)
+    if site.stored(3, "*.log") != site.values:
+        raise InvariantBroken(Invariant.KEPT_COPIES, "broker 3 has deleted the last copy of committed records")
