@@ -250,7 +250,7 @@ class LogManager:
             self.cleaner.shutdown()
         self._deletions.stop()
         online = [each for each in self._locked() if each.is_online]  # a failed one must be recovered, and may hang
-        for log_dir in online:
+        for log_dir in (each for each in online if each.is_online):  # one can fail while another closes
             path = log_dir.path
             try:
                 clean = self._close_logs(path, adds_threads)

@@ -67,6 +67,15 @@ def test_a_directory_that_fails_during_the_stop_is_not_marked_as_clean(tmp_path:
     assert [str(each.parent) for each in tmp_path.glob("*/.kafka_cleanshutdown")] == [good.parent_dir]
 
 
+def test_a_stop_does_not_wait_for_a_directory_that_fails_while_another_closes(tmp_path: Path, monkeypatch) -> None:
+    manager = Broker(tmp_path / "x", tmp_path / "y").start()
+    good, bad = sorted((new(manager, A0), new(manager, A1)), key=lambda log: log.parent_dir)
+    monkeypatch.setattr(manager.maintenance, "checkpoint", lambda _: manager.report_failure(bad.parent_dir, "broken"))
+    with ThreadPoolExecutor(1) as pool, bad.lock:
+        pool.submit(manager.shutdown).result(10)
+    assert [str(each.parent) for each in tmp_path.glob("*/.kafka_cleanshutdown")] == [good.parent_dir]
+
+
 def test_without_a_handler_the_manager_takes_the_directory_offline_itself(tmp_path: Path) -> None:
     broker = Broker(tmp_path / "x", tmp_path / "y", on_dir_failure=None)
     manager = broker.start()
