@@ -225,7 +225,9 @@ DIVERGENCES = {
             _refused_write_changes_nothing,
         )
     ),
-    "A static restart or a join without topics migrates a rebalancing group": _restart_finishes_the_rebalance,
+    "A rebalancing group changes protocol, because a static member restarts or a member joins without topics": (
+        _restart_finishes_the_rebalance
+    ),
     "Share state is deleted or reset while a former member is connected": _deleted_state_is_gone,
     _RANGES: _redelivery_ends_elsewhere,
 }
