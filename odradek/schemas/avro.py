@@ -58,7 +58,13 @@ def read_payload(number: int, parsed: Any, payload: bytes, convert: Callable[[An
 
     stream = io.BytesIO(payload)
     try:
-        value = fastavro.schemaless_reader(stream, parsed, None)
+        try:
+            value = fastavro.schemaless_reader(stream, parsed, None)
+        except RecursionError:  # from 1.15 on, the compiled reader gives up well before `depth.MAX_DEPTH`
+            from fastavro._read_py import schemaless_reader
+
+            stream.seek(0)
+            value = schemaless_reader(stream, parsed, None)
         if convert is not None:
             value = convert(value)
     except Exception as error:  # whatever garbage leads to

@@ -124,13 +124,26 @@ def test_avro_that_nests_without_end() -> None:
     assert "nested more than 100 levels" in errors[0]
 
 
+@pytest.mark.parametrize("branches", [["null", "N"], ["null", "N", "int"]])
+def test_avro_may_nest_100_levels(branches: list[str]) -> None:
+    writer = record("C", ("id", "int"), ("chain", record("N", ("next", branches))))
+    schemas = {1: Schema(1, AVRO, json.dumps(writer)), 2: Schema(2, AVRO, json.dumps(record("C", ("id", "int"))))}
+    _, rows, errors = decode(schemas, 2, [framed(1, b"\x0e" + b"\x02" * links + b"\x00") for links in (98, 99)])
+    assert rows == [{"id": 7}, None]
+    assert "nested more than 100 levels" in errors[1]
+
+
 @pytest.mark.parametrize(
-    "items", ["null", record("E"), record("E", ("n", "null")), {"type": "fixed", "name": "F", "size": 0}]
+    ("items", "reason"),
+    [
+        *((each, "items that take no bytes") for each in ("null", record("E"), record("E", ("n", "null")))),
+        ({"type": "fixed", "name": "F", "size": 0}, "items that take no bytes|fixed size must be a positive"),
+    ],
 )
-def test_avro_arrays_of_nothing(items: Any) -> None:
-    """Five bytes would be a list of a thousand million."""
+def test_avro_arrays_of_nothing(items: Any, reason: str) -> None:
+    """Five bytes would be a list of a thousand million. fastavro 1.15 refuses an empty `fixed` by itself."""
     schemas = {1: Schema(1, AVRO, json.dumps(record("C", ("many", {"type": "array", "items": items}))))}
-    with pytest.raises(UnsupportedSchemaError, match="items that take no bytes"):
+    with pytest.raises(UnsupportedSchemaError, match=reason):
         decode(schemas, 1, [framed(1, b"\x80\x94\xeb\xdc\x03\x00")])
 
 
