@@ -89,6 +89,7 @@ if TYPE_CHECKING:
         LessThanOrEqual,
         Not,
     )
+    from pyspark.sql.datasource import InputPartition as InputPartition
     from pyspark.sql.streaming.datasource import (
         ReadAllAvailable,
         ReadLimit,
@@ -99,6 +100,7 @@ if TYPE_CHECKING:
 else:
     from pyspark.sql import datasource
     from pyspark.sql.datasource import DataSource, DataSourceReader
+    from pyspark.sql.datasource import InputPartition as InputPartition
 
     Filter, Not, In, IsNull, IsNotNull, EqualTo, EqualNullSafe = _classes(
         datasource.__name__, (4, 1), "Filter Not In IsNull IsNotNull EqualTo EqualNullSafe"

@@ -10,13 +10,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pyspark.sql.datasource import DataSource, DataSourceReader, InputPartition
 from pyspark.sql.types import StructType
 
 from odradek.spark_jobs._reading.pushdown import FilteredReader
 from odradek.spark_jobs._reading.row_filter import RowFilter
 from odradek.spark_jobs._reading.tasks import spark_schema
 from odradek.spark_jobs._settings.options import Subscription, flag, positive, read_columns, subscription
+from odradek.spark_jobs.compat import DataSource, DataSourceReader, InputPartition
 from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read
 
 if TYPE_CHECKING:

@@ -7,10 +7,9 @@ import logging
 from collections.abc import Generator, Sequence
 from typing import TYPE_CHECKING
 
-from pyspark.sql.datasource import InputPartition
-
 from odradek.spark_jobs._offsets.planning import Range
 from odradek.spark_jobs._settings.options import ReadOptions
+from odradek.spark_jobs.compat import InputPartition
 
 if TYPE_CHECKING:
     import pyarrow as pa

@@ -12,12 +12,10 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from pyspark.sql.datasource import DataSourceReader
-
 from odradek.spark_jobs._offsets.planning import Range
 from odradek.spark_jobs._reading.row_filter import column_of, holds, is_supported
 from odradek.spark_jobs._settings.options import Partition
-from odradek.spark_jobs.compat import Filter, require_pushdown
+from odradek.spark_jobs.compat import DataSourceReader, Filter, require_pushdown
 
 logger = logging.getLogger("spark_jobs.pushdown")
 

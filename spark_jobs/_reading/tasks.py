@@ -6,7 +6,6 @@ import logging
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from pyspark.sql.datasource import InputPartition
 from pyspark.sql.types import (
     ArrayType,
     BinaryType,
@@ -21,6 +20,7 @@ from pyspark.sql.types import (
 from odradek.spark_jobs._offsets.planning import Range, split
 from odradek.spark_jobs._reading.packing import packed, unpacked
 from odradek.spark_jobs._settings.options import ReadOptions
+from odradek.spark_jobs.compat import InputPartition
 
 if TYPE_CHECKING:
     import pyarrow as pa

@@ -49,16 +49,20 @@ def test_reads_writes_and_streams(cluster, tmp_path, series):
     "arguments",
     [
         ["-c", "from odradek.spark_jobs.source import register"],
+        ["-c", "import odradek.spark_jobs.segments"],
         ["-m", "odradek", "spark", "topic-report", "--topics", "t", "--bootstrap-server", "127.0.0.1:1"],
     ],
-    ids=["import", "job"],
+    ids=["import", "segments", "job"],
 )
 def test_spark_3_is_told_to_use_the_connector(tmp_path, arguments):
-    """On the real release by command. In CI the installed one reports that version, which saves its download."""
+    """On the real release by command. In CI the installed one imitates it, which saves its download."""
     if ALL:
         environment = releases.environment(releases.UNSUPPORTED)
     else:
-        (tmp_path / "sitecustomize.py").write_text(f"import pyspark\npyspark.__version__ = {releases.UNSUPPORTED!r}")
+        (tmp_path / "sitecustomize.py").write_text(
+            f"import sys, pyspark\npyspark.__version__ = {releases.UNSUPPORTED!r}\n"
+            "sys.modules['pyspark.sql.datasource'] = None"
+        )
         environment = {**os.environ, "PYTHONPATH": f"{tmp_path}{os.pathsep}{ROOT}"}
     done = subprocess.run([sys.executable, *arguments], env=environment, capture_output=True, text=True, timeout=120)
     assert done.returncode == 1
