@@ -21,7 +21,7 @@ from odradek.log.files._damage_file import Damage, read_damage
 from odradek.log.files._read_errors import PAGE_BYTES, UnreadableError
 from odradek.log.files._salvaged import SALVAGED_SUFFIX
 from odradek.log.files._seals import UNKNOWN, Seal, is_seal, lost_bases, read_seals, sync_seals, unseal, write_seal
-from odradek.log.files.checkpoint import START_CHECKPOINT, fsync_directory
+from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import file_names, pread_fully
 from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, offset_file, offset_of, segment_bases
 from odradek.log.files.salvage import salvage_tail
@@ -145,7 +145,6 @@ class LoadChecks:
         log.notes.has_history_mark = HISTORY_MARK in names
         log.notes.count_set_aside([name for name in names if name.endswith(SALVAGED_SUFFIX)])
         log.notes.awaits_return = log.notes.has_set_aside
-        log.notes.has_local_front = START_CHECKPOINT not in names and log.local_log_start_offset > log.log_start_offset
         found = [each for base, damage in self._found.items() if log.local.segments.get(base) for each in damage]
         if found or self._recorded:
             change_damage(log, lambda _: found, announces=False)

@@ -90,7 +90,7 @@ def copy_set_aside(source: PartitionLog, target: PartitionLog, max_bytes: int) -
 
 def _keep_returned(source: PartitionLog) -> None:
     """Segment files that have returned would be deleted with the directory, so they are set aside first."""
-    if source.recorded_start > source.deleted_below:
+    if source.start.passed:
         _remove_below_start(source)
     if (first := source.local.segments.first_base_offset or 0) > source.deleted_below:
         with source.io("looking for files that have returned"):

@@ -51,6 +51,9 @@ from odradek.log.files.split import split_overflowed_segment
 from odradek.log.management._load_checks import LoadChecks, lacks_index
 from odradek.log.partition._cuts import LoadingCuts
 from odradek.log.partition._producer_replay import rebuild_producer_state
+from odradek.log.partition._start.events import Loaded
+from odradek.log.partition._start.machine import step
+from odradek.log.partition._start.value import NEW, Stored
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.partition.local_log import LocalLog, LogEnvironment, open_segment
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
@@ -114,7 +117,7 @@ def open_log(
     producer_config, is_deleting = producer_config or ProducerStateConfig(), kind is DirectoryKind.DELETE
     loader = _Loader(directory, tp, config, env, options, epochs, producer_config, is_deleting)
     try:
-        log_start, recovery_point, end = loader.load()
+        loaded, log_start, recovery_point, end = loader.load()
     except UnreadableError as error:  # where no check can lead past it, as in a swap file
         raise StorageError(str(error), parent) from error
     local = LocalLog(directory, tp, config, loader.segments, recovery_point, end, env)
@@ -126,28 +129,16 @@ def open_log(
     if not (options.clean or epochs.is_empty):
         epochs.is_durable = False  # the same holds for this file
     log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
-    _restore_start(log, min(loader.recorded_start, log_start), loader.stored_start)
+    log._stored_start, log._stored_front = loaded.stored
+    log.change_start(loaded)
     loader.checks.record(log)
-    if log.recorded_start < loader.stored_start:
-        log.store_start()  # or it would delete the records that take these offsets
-    if log.deleted_below < log.recorded_start and kind is DirectoryKind.CURRENT and env._records_starts:
+    if log.start.passed and kind is DirectoryKind.CURRENT and env._records_starts:
         _remove_below_start(log)  # before the cleaner can merge returned records into later segments
     if config is not given:
         log.update_config(given)
     if topic_id is not None:
         log.assign_topic_id(topic_id)
     return log
-
-
-def _restore_start(log: PartitionLog, recorded: int, stored: int) -> None:
-    front = read_missing_front(log.directory)
-    log.recorded_start = log.deleted_below = recorded
-    log._stored_start, log._stored_front = stored, range(-1, 0) if front is None else front  # damaged: to be replaced
-    if front is None:
-        log.deleted_below = 0
-    elif front and recorded <= front.stop:
-        log.deleted_below = min(front.start, recorded)
-        log.notes.missing_below = front.stop if recorded < front.stop else 0
 
 
 def _stored_topic_id(directory: str, parent: str) -> bytes | None:
@@ -179,11 +170,11 @@ class _Loader:
         self.rebuilt_segment = False
         self.is_shortened = False
         self.stored_start, self._stored_epoch = _read_recorded_start(directory)
-        self.recorded_start = 0 if env._records_starts else options.log_start_offset
+        self._vouched_start = 0 if env._records_starts else options.log_start_offset
         self.gap_offset: int | None = None
 
-    def load(self) -> tuple[int, int, LogOffsetMetadata]:
-        """(log start offset, recovery point, log end offset)."""
+    def load(self) -> tuple[Loaded, int, int, LogOffsetMetadata]:
+        """(what the files say of the start, log start offset, recovery point, log end offset)."""
         stored_start = _read_start(self.directory) if self.config.remote_storage_enable and not self.deleting else None
         if stored_start is not None and stored_start > self.options.log_start_offset:
             self.options = replace(self.options, log_start_offset=stored_start)
@@ -200,32 +191,41 @@ class _Loader:
             self.segments.active.become_active()
         active = self.segments.active
         self.epochs.truncate_from_end(end)
-        # Another release may have truncated the log below the record, and written other records there.
-        if self.stored_start <= end and (self.epochs.epoch_at(self.stored_start - 1) or -1) <= self._stored_epoch:
-            self.recorded_start = max(self.recorded_start, self.stored_start)
-        start_checkpoint = max(self.options.log_start_offset, self.recorded_start)
-        # The records below a start that is not recorded may be served again, and then need their epochs.
-        self.epochs.truncate_from_start(max(self.recorded_start, stored_start or 0))
         first = self.segments.first_base_offset
         assert first is not None
-        local_start = max(start_checkpoint, first)
-        log_start = local_start
-        if self.config.remote_storage_enable:
-            log_start = max(start_checkpoint, self._start_by_epochs(first) if stored_start is None else stored_start)
+        loaded = self._loaded(first, end, stored_start)
+        start = step(NEW, loaded).start
+        log_start, local_start = start.offset, max(start.offset, first)
+        # The records below a start that is not recorded may be served again, and then need their epochs.
+        self.epochs.truncate_from_start(max(start.recorded, stored_start or 0))
         if not self.deleting:
-            self._check_epochs(local_start, recovery_point, end)
+            self._check_epochs(local_start, max(start.recorded, first), recovery_point, end)
         self.producers.remove_stray_snapshots(self.segments.base_offsets())
         # Rebuilding a segment drops the snapshots after it; then "no snapshot" no longer means "no producers".
         # Nor does it for a log with records, whose clean stop wrote one.
         has_lost_snapshots = self.producers.latest_snapshot_offset is None and end > local_start
         clean = self.options.clean and not (self.rebuilt_segment or has_lost_snapshots)
         rebuild_producer_state(self.producers, self.segments, log_start, end, self.env.clock.wall_ms(), clean=clean)
-        return log_start, max(recovery_point, local_start), LogOffsetMetadata(end, active.base_offset, active.size)
+        end_metadata = LogOffsetMetadata(end, active.base_offset, active.size)
+        return loaded, log_start, max(recovery_point, local_start), end_metadata
 
-    def _check_epochs(self, start: int, recovery_point: int, end: int) -> None:
+    def _loaded(self, first: int, end: int, remote_start: int | None) -> Loaded:
+        begins, local_front = first, 0
+        if self.config.remote_storage_enable:
+            begins = self._start_by_epochs(first) if remote_start is None else remote_start
+            local_front = 0 if watched(os.path.exists, self._in_dir(START_CHECKPOINT)) else first
+        return Loaded(
+            Stored(self.stored_start, read_missing_front(self.directory)),
+            range(max(self.options.log_start_offset, begins), end),
+            is_rewritten=(self.epochs.epoch_at(self.stored_start - 1) or -1) > self._stored_epoch,
+            vouched=self._vouched_start,
+            local_front=local_front,
+        )
+
+    def _check_epochs(self, start: int, earliest: int, recovery_point: int, end: int) -> None:
         if start < end and self.epochs.epoch_at(start) is None and not self.config.remote_storage_enable:
             # Epochs that were restored only from an unrecorded start would confirm that start to the next run.
-            start = max(self.recorded_start, self.segments.first_base_offset or 0)
+            start = earliest
         _restore_epochs(self.epochs, self.segments, start, end)
         if _correct_epochs(self.epochs, self.segments, start, recovery_point, end):
             logger.warning("%s: the leader epoch checkpoint did not match the log, and has been rebuilt", self.tp)

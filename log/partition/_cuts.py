@@ -30,6 +30,7 @@ from odradek.log.files.time_index import TimestampOffset
 from odradek.log.partition._damage import announce, drop_missing_from
 from odradek.log.partition._producer_replay import rebuild_producer_state
 from odradek.log.partition._scrubbing import scrub_segment
+from odradek.log.partition._start.events import Cutting, Placed
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
@@ -76,7 +77,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
         seal = read_seal(log.directory, segment.base_offset) if keeps_damage else None
         knows_aborts = seal is not None and seal.aborts == segment.txn_index.checksum
         first_batch = None if segment.broken else segment.translate_offset(offset)
-        _lower_recorded_start(log, offset)
+        log.change_start(Cutting(offset))
         unseal(log.directory, (each.base_offset for each in local.segments.from_floor(offset)))
         committed = range(offset, end if is_committed or max(offset, log.log_start_offset) < log.high_watermark else 0)
         if (salvages or keeps_damage) and (size := segment.size_below(offset)) < segment.size:
@@ -84,7 +85,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
         if salvages or keeps_damage:
             _salvage(log, local.segments.from_floor(offset)[1:] if salvages else (), committed)
         discard_snapshots_of(log, local.truncate_to(offset))
-        log.log_start_offset = min(offset, log.log_start_offset)
+        log.change_start(Placed(min(offset, log.log_start_offset)))
         rebuild_producer_state(log.producers, local.segments, log.log_start_offset, offset, log.env.clock.wall_ms())
         _sync_end(log)
         log.leader_epoch_cache.truncate_from_end(offset)
@@ -180,7 +181,7 @@ def _start_over(
     tp, local, is_tiered = log.topic_partition, log.local, log.config.remote_storage_enable
     start = offset if log_start_offset is None else log_start_offset
     given_up = range(min(offset, log.local_log_start_offset), log.log_end_offset)
-    _lower_recorded_start(log, start)
+    log.change_start(Cutting(start))
     unseal(log.directory, local.segments.base_offsets())
     if remote is not None:
         logger.info("%s: continuing at offset %d after remote segments from %d on", tp, offset, start)
@@ -204,7 +205,7 @@ def _start_over(
     local.start_at(offset)
     _sync_end(log)
     drop_missing_from(log, 0)
-    log.log_start_offset = start
+    log.change_start(Placed(start))
     if remote is not None:
         local.recovery_point = offset
     else:
@@ -216,13 +217,6 @@ def _start_over(
     log.update_high_watermark(local.end)
     log.update_first_unstable_offset()
     return given_up
-
-
-def _lower_recorded_start(log: PartitionLog, offset: int) -> None:
-    """The offsets from there on get new records, which nothing has asked to delete."""
-    if offset < log.recorded_start:
-        log.recorded_start, log.deleted_below = offset, min(offset, log.deleted_below)
-        log.store_start()
 
 
 def _salvage(log: PartitionLog, segments: Sequence[LogSegment], committed: range) -> None:

@@ -206,7 +206,7 @@ class Run:
 def write_run(log: PartitionLog, run: Run, batches: dict[Any, CheckedBatch], leader_epoch: int) -> None:
     """Write batches of the run in order and note their outcomes; `flush_run` must follow if `is_flush_due`."""
     with log.lock:
-        run.first_offset, run.log_start_offset = log.local.end.message_offset, log.log_start_offset
+        run.first_offset, run.log_start_offset = log.local.end.message_offset, log.start.offset
         rest = iter(batches.items())
         following = _write_leading(log, run, rest, leader_epoch)
         while following:

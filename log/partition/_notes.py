@@ -28,15 +28,7 @@ class CatchUp:
 class LogNotes:
     as_loaded: tuple[int, int, int] | None = None
     """Its end offset, size and fingerprint before retention and the cleaner began; until they have been compared."""
-    inherited_start: int = -1
-    """The log start offset that another release left. It counts as a deletion once no replica starts earlier."""
-    has_local_front: bool = False
-    """Of a tiered log: no deletion of local segments is recorded, and the store has not explained a later first one."""
-    missing_below: int = 0
-    """A follower has found its files below this offset missing, and has yet to hear whether its leader passed them."""
     catch_up: CatchUp | None = None
-    shared_start: int = 0
-    """Of a leader: the end of deletions that it took over, that every replica has, or that it has sent to ZooKeeper."""
     has_history_mark: bool = False
     """Whether the directory has the file of `_history_mark.py`."""
     has_set_aside: bool = False

@@ -32,10 +32,10 @@ logger = logging.getLogger("log.files.salvage")
 
 def keep_undeleted(log: PartitionLog, removed: Sequence[LogSegment], end_offset: int) -> None:
     """Under `files_lock`, before the files of segments that have left the log are deleted."""
-    start = log.recorded_start
+    start = log.start
     for segment, end in zip(removed, [*(each.base_offset for each in removed[1:]), end_offset], strict=True):
         # The log may have an empty stand-in for a lost segment, over which the file has been put back.
-        if log.deleted_below < end <= start and (size := _size_of(segment.path)):
+        if start.drops(end) and start.undeleted(range(end)) and (size := _size_of(segment.path)):
             known = _end_by_index(segment) if size == segment.size else None
             _set_aside(log, range(segment.base_offset, min(end, known or end)))
 
@@ -58,7 +58,7 @@ def keep_unloaded(log: PartitionLog, below: int) -> None:
 
 
 def _set_aside(log: PartitionLog, offsets: range) -> bool:
-    kept = range(max(offsets.start, log.deleted_below), offsets.stop)
+    kept = log.start.undeleted(offsets)
     if not kept or log.offline:
         return False
     salvage_file(offset_file(log.directory, offsets.start, LOG_SUFFIX), kept)

@@ -24,6 +24,9 @@ from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, DirectoryKind, i
 from odradek.log.files.open_file_bound import NO_DESCRIPTOR
 from odradek.log.partition._missing import NOTHING_MISSING, Cause, Missing, MissingRanges
 from odradek.log.partition._notes import LogNotes
+from odradek.log.partition._start.events import Assigned
+from odradek.log.partition._start.owner import take
+from odradek.log.partition._start.value import NEW, Start
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local_log import LocalLog
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
@@ -51,19 +54,17 @@ class LogBase:
         "_kind",
         "_stored_front",
         "_stored_start",
-        "deleted_below",
         "env",
         "leader_epoch_cache",
         "local",
         "lock",
-        "log_start_offset",
         "metadata_dirty",
         "missing",
         "name_is_durable",
         "notes",
         "offline",
         "producers",
-        "recorded_start",
+        "start",
         "topic_id",
     )
 
@@ -79,15 +80,10 @@ class LogBase:
         self.local = local
         self.env = local.env
         self.lock = TracedLock()
-        self.log_start_offset = log_start_offset
-        self.recorded_start = log_start_offset
-        """Records below it are never served again. The log start offset is higher if it comes from the first segment or
-        from Kafka's checkpoint."""
-        self.deleted_below = log_start_offset
-        """Where retention or DeleteRecords has moved the start. Records are deleted only below this offset, here and on
-        followers. The recorded start is higher if it has passed files that no copy had. Lock-free: this is raised
-        first, so who reads `recorded_start` first sees no gap that a deletion is about to close."""
-        self._stored_start, self._stored_front = log_start_offset, NO_FRONT
+        self.start = Start(log_start_offset, log_start_offset, log_start_offset) if log_start_offset else NEW
+        """Lock-free: `_start/owner.py` replaces it as a whole."""
+        self._stored_start = log_start_offset
+        self._stored_front: range | None = NO_FRONT
         self.missing = NOTHING_MISSING
         """Lock-free: replaced as a whole, under `files_lock`."""
         self.notes = LogNotes()
@@ -155,11 +151,38 @@ class LogBase:
         return self.local.segments.size_in_bytes
 
     @property
+    def log_start_offset(self) -> int:
+        """The first offset that is served."""
+        return self.start.offset
+
+    @log_start_offset.setter
+    def log_start_offset(self, offset: int) -> None:
+        take(self, Assigned(self.start._replace(offset=offset)))
+
+    @property
+    def recorded_start(self) -> int:
+        """Records below this offset are never served again."""
+        return self.start.recorded
+
+    @recorded_start.setter
+    def recorded_start(self, offset: int) -> None:
+        take(self, Assigned(self.start._replace(recorded=offset)))
+
+    @property
+    def deleted_below(self) -> int:
+        """Retention or DeleteRecords has removed the records below this offset."""
+        return self.start.deleted_below
+
+    @deleted_below.setter
+    def deleted_below(self, offset: int) -> None:
+        take(self, Assigned(self.start._replace(deleted_below=offset)))
+
+    @property
     def local_log_start_offset(self) -> int:
         """The first offset that can be read from this broker's disk."""
         local = self.local
         if not local.config.remote_storage_enable:
-            return self.log_start_offset
+            return self.start.offset
         return max(self.log_start_offset, local.segments.first_base_offset or 0)
 
     @property

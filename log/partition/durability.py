@@ -10,7 +10,7 @@ from odradek.log._disk import watched
 from odradek.log.errors import (
     InconsistentTopicIdError,
 )
-from odradek.log.files._missing_front import write_missing_front
+from odradek.log.files._missing_front import NO_FRONT, write_missing_front
 from odradek.log.files.checkpoint import _write_recorded_start, fsync_directory
 from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
@@ -66,20 +66,16 @@ class LogDurability(LogBase):
 
     def store_start(self) -> None:
         """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""
-        if (self._stored_start, self._stored_front) == self._start_to_store() or not self.env._records_starts:
+        if (self._stored_start, self._stored_front) == self.start.to_store or not self.env._records_starts:
             return
         with self.io("recording the log start offset"), self.files_lock:
-            start, front = self._start_to_store()
+            start, front = self.start.to_store
             if not self.offline and self._stored_front != front:
-                write_missing_front(self.directory, front)
+                write_missing_front(self.directory, front or NO_FRONT)
                 self._stored_front = front
             if not self.offline and self._stored_start != start:
                 _write_recorded_start(self.directory, start, self.latest_epoch)
                 self._stored_start = start
-
-    def _start_to_store(self) -> tuple[int, range]:
-        start = self.recorded_start
-        return start, range(self.deleted_below, max(start, self.notes.missing_below))
 
     # ---- topic id
 

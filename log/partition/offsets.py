@@ -12,13 +12,16 @@ from odradek.log.errors import (
     LogError,
     OffsetOutOfRangeError,
 )
-from odradek.log.partition.base import LogBase
+from odradek.log.partition._start import events
+from odradek.log.partition._start.machine import Effect
+from odradek.log.partition._start.owner import take
+from odradek.log.partition.durability import LogDurability
 from odradek.log.partition.offset_metadata import LogOffsetMetadata, LogOffsetSnapshot
 
 logger = logging.getLogger("log.partition_log")
 
 
-class LogOffsets(LogBase):
+class LogOffsets(LogDurability):
     """Keeps the log start offset, the last stable offset and the high watermark in that order."""
 
     __slots__ = ()
@@ -85,7 +88,7 @@ class LogOffsets(LogBase):
             self.producers.on_high_watermark_updated(offset)
             self.update_first_unstable_offset()
         # That the last stable offset is not above it is how that is made.
-        assert self.log_start_offset <= offset <= self.local.end.message_offset, f"inconsistent log offsets: {self!r}"
+        assert self.start.offset <= offset <= self.local.end.message_offset, f"inconsistent log offsets: {self!r}"
 
     @property
     def last_stable_offset(self) -> int:
@@ -119,7 +122,7 @@ class LogOffsets(LogBase):
         if offset is None:
             self._first_unstable = None
             return
-        offset = max(offset, self.log_start_offset)
+        offset = max(offset, self.start.offset)
         known = self._first_unstable
         if known is None or known.message_offset != offset:
             self._first_unstable = LogOffsetMetadata(offset)
@@ -140,34 +143,48 @@ class LogOffsets(LogBase):
 
     # ---- log start offset
 
+    def change_start(self, event: events.Event, reason: str = "") -> Effect:
+        """Apply an event and its effects on the log. `reason` is logged if the start rises. Raises `StorageError`."""
+        with self.lock:
+            before = self.start.offset
+            effects = take(self, event)
+            offset = self.start.offset
+            if Effect.TRIM in effects:
+                logger.info("%s: log start offset increased to %d: %s", self.topic_partition, offset, reason)
+                self._come_up_to(offset)
+                with self.io("writing leader epochs"):
+                    self.leader_epoch_cache.truncate_from_start(offset)
+                self.producers.on_log_start_offset_incremented(offset)
+                self.update_first_unstable_offset()
+            if Effect.REVEAL in effects:
+                logger.warning(
+                    "%s: log start offset decreased from %d to %d: nothing shows that these records were deleted",
+                    self.topic_partition, before, offset,
+                )  # fmt: skip
+                self.update_first_unstable_offset()
+        if Effect.STORE_NOW in effects:
+            self.store_start()
+        return effects
+
     def maybe_increment_log_start_offset(self, offset: int, reason: str) -> bool:
         """For retention and DeleteRecords: raise the log start offset to `offset`; False if it is there already.
 
         Raises `OffsetOutOfRangeError` if `offset` is above the high watermark.
         """
-        with self.lock:
-            if self.deleted_below < offset <= self.high_watermark:
-                self.deleted_below = offset
-            return self.pass_missing_files(offset, reason)
+        return self._raise_start(events.Deleted(offset), reason)
 
     def pass_missing_files(self, offset: int, reason: str) -> bool:
         """As `maybe_increment_log_start_offset`, but the records do not count as deleted: their files are kept."""
+        return self._raise_start(events.Passed(offset), reason)
+
+    def _raise_start(self, event: events.Deleted | events.Passed, reason: str) -> bool:
         with self.lock:
-            if offset > self.high_watermark:
+            if event.offset > self.high_watermark:
                 raise OffsetOutOfRangeError(
-                    f"{self.topic_partition}: cannot raise the log start offset to {offset}, above the high "
+                    f"{self.topic_partition}: cannot raise the log start offset to {event.offset}, above the high "
                     f"watermark {self.high_watermark}"
                 )
-            self.recorded_start = max(self.recorded_start, offset)
-            if offset <= self.log_start_offset:
-                return False
-            logger.info("%s: log start offset increased to %d: %s", self.topic_partition, offset, reason)
-            self.set_log_start_offset(offset)
-            with self.io("writing leader epochs"):
-                self.leader_epoch_cache.truncate_from_start(offset)
-            self.producers.on_log_start_offset_incremented(offset)
-            self.update_first_unstable_offset()
-            return True
+            return Effect.TRIM in self.change_start(event, reason)
 
     def lower_unrecorded_start(self, offset: int) -> None:
         """Another replica starts at `offset`: serve again what the segments or the store have from there on."""
@@ -175,19 +192,14 @@ class LogOffsets(LogBase):
             lowest, earliest = self.local.segments.first_base_offset or 0, self.leader_epoch_cache.earliest_entry
             if self.config.remote_storage_enable and earliest is not None:
                 lowest = min(lowest, earliest.start_offset)
-            offset = max(offset, self.recorded_start, lowest)
-            if offset < self.log_start_offset:
-                logger.warning(
-                    "%s: log start offset decreased from %d to %d: nothing shows that these records were deleted",
-                    self.topic_partition, self.log_start_offset, offset,
-                )  # fmt: skip
-                self.log_start_offset = offset
-                self.update_first_unstable_offset()
+            self.change_start(events.Found(max(offset, lowest)))
 
     def set_log_start_offset(self, offset: int) -> None:
         """Set the log start offset; high watermark and recovery point come up to it."""
-        self.log_start_offset = offset
-        self.recorded_start, self.deleted_below = min(self.recorded_start, offset), min(self.deleted_below, offset)
+        self.change_start(events.Placed(offset))
+        self._come_up_to(offset)
+
+    def _come_up_to(self, offset: int) -> None:
         if self.high_watermark < offset:
             self.update_high_watermark(offset)
         if self.local.recovery_point < offset:

@@ -118,10 +118,8 @@ class PartitionLog(LogOffsets, LogDurability):
                 producers.complete_txn(txn)
             self.update_first_unstable_offset()
         producers.map_end_offset = end
-        assert self.log_start_offset <= self._high_watermark.message_offset <= end, (
-            f"inconsistent log offsets: {self!r}"
-        )
-        assert self._first_unstable is None or self.log_start_offset <= self._first_unstable.message_offset, (
+        assert self.start.offset <= self._high_watermark.message_offset <= end, f"inconsistent log offsets: {self!r}"
+        assert self._first_unstable is None or self.start.offset <= self._first_unstable.message_offset, (
             f"{self!r}: a transaction is open at {self._first_unstable}"
         )
 
@@ -173,7 +171,7 @@ class PartitionLog(LogOffsets, LogDurability):
         """
         if self.offline:
             raise self.offline_error()
-        if start_offset < self.log_start_offset:
+        if start_offset < self.start.offset:
             raise OffsetOutOfRangeError(
                 f"{self.topic_partition}: offset {start_offset} is below the log start offset {self.log_start_offset}"
             )

@@ -38,7 +38,7 @@ def delete_old_segments(log: PartitionLog) -> int:
 def _remove_below_start(log: PartitionLog) -> int:
     """Delete the segments below the recorded start, or set them aside (`_returned.py`). Raises `StorageError`."""
     with log.io(f"removing segments below the start of {log.topic_partition}"):
-        if log.recorded_start > log.deleted_below:
+        if log.start.passed:
             if log.is_future:
                 return 0  # it sets them aside once it is the current log
             log.store_start()
@@ -65,7 +65,7 @@ def _expire(log: PartitionLog, config: LogConfig, rule: Callable[[], Breach], re
 
 
 def _below_log_start(log: PartitionLog) -> Breach:
-    return lambda _, following: following is not None and following.base_offset <= log.recorded_start
+    return lambda _, following: following is not None and log.start.drops(following.base_offset)
 
 
 def _below_synced_start(log: PartitionLog) -> Breach:

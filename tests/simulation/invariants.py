@@ -13,6 +13,7 @@ class Invariant(Enum):
     REPLICAS_AGREE = "replicas hold the same records"
     HIGH_WATERMARK = "the high watermark does not decrease within a leader epoch"
     LOG_START = "DeleteRecords advances the log start offset"
+    OWNED_START = "the start of a log equals a replay of its events, and its offsets keep their order"
     COMPACTION = "a compacted topic holds the newest value of each key"
     REPAIR = "damage that another copy lacks is repaired without an operator"
     RESTART = "a broker starts from whatever a crash left"

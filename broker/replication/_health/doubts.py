@@ -20,6 +20,7 @@ from odradek.log.partition._compacted import compacted_below
 from odradek.log.partition._damage import change_gaps
 from odradek.log.partition._inspection import gaps_between
 from odradek.log.partition._missing import Cause, Missing, overlaps
+from odradek.log.partition._start.events import Inherited
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Doubt, History
@@ -116,22 +117,12 @@ class Doubts:
 
 
 def _inherit_start(log: PartitionLog) -> None:
-    """Kafka and releases before 0.4.0 record no start, but they cut the leader epochs at the one that they serve.
-
-    Files that were lost since, and a changed checkpoint, move the start without the epochs. Only a start inside a
-    segment shows a deletion, since the files before another may have been missing then.
-
-    A run that was killed soon after a deletion has cut the epochs, but not checkpointed the start. Such a cut lies in
-    the first segment and inside an epoch. A file that was lost begins again at any batch, usually at an election.
-    """
-    start = log.notes.inherited_start = log.log_start_offset
     epochs, segments = log.leader_epoch_cache, log.local.segments
-    first, cut = segments.first_base_offset or 0, epochs.loaded_start or 0
-    is_in_first_segment = segments.floor(cut) is segments.first and cut < log.log_end_offset
-    if cut == start > first:
-        log.maybe_increment_log_start_offset(start, "the last run has deleted the records before it")
-    elif cut == first or (is_in_first_segment and epochs.epoch_at(cut - 1) == epochs.epoch_at(cut)):
-        log.pass_missing_files(first, "the last run began there")
+    first, cut = segments.first_base_offset or 0, epochs.loaded_start
+    second = segments.higher(first)
+    first_segment = range(first, log.log_end_offset if second is None else second.base_offset)
+    is_inside_epoch = cut is not None and epochs.epoch_at(cut - 1) == epochs.epoch_at(cut)
+    log.change_start(Inherited(first_segment, cut, is_inside_epoch))
     log.store_start_soon()  # the next run inherits nothing
 
 

@@ -86,7 +86,7 @@ def read_entries(
             and result.high_watermark == log.high_watermark
             and result.basis == (data, reader, partition.replica.state, partition.topic_id)
             and result.last_stable_offset == log.last_stable_offset
-            and result.log_start_offset == log.log_start_offset
+            and result.log_start_offset == log.start.offset
             and not log.offline
             and not (sees_end and result.leader_log_end_offset != log.local.end.message_offset)
         ):
@@ -187,13 +187,13 @@ def _not_yet(
     log = None if partition is None else partition.leader_log()
     if partition is None or log is None or log.offline or admission is REFUSE:
         return LogReadResult(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    start = log.log_start_offset
+    start = log.start.offset
     if params.replica_id >= 0:
         is_current = (data.current_leader_epoch, data.topic_id) == (partition.leader_epoch, partition.topic_id)
         is_plain = data.last_fetched_epoch == log.latest_epoch and start <= data.fetch_offset <= log.log_end_offset
         if not (is_current and is_plain and params.replica_id in partition.isr_state.isr):
             return LogReadResult(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        start = log.deleted_below
+        start = log.start.deleted_below
     # The end of a block wakes the fetch. Otherwise it has no place to watch, and waits as long as it may.
     place = None if admission is GO else LogOffsetMetadata(data.fetch_offset)
     return LogReadResult(ErrorCode.NONE, None, place, log.high_watermark, log.last_stable_offset, start)

@@ -42,7 +42,7 @@ def may_rest(partition: Partition, replica: RemoteReplica, told: Told) -> bool:
         log is not None
         and _is_as_noted(partition, replica, told.wanted)
         and log.high_watermark == told.high_watermark
-        and log.deleted_below == told.log_start_offset
+        and log.start.deleted_below == told.log_start_offset
     )
 
 

@@ -16,6 +16,7 @@ from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, event_of
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import IsrState, LeaderAndIsr, LeaderRecoveryState, PendingExpandIsr
 from odradek.broker.replication.partition import Partition
+from odradek.log.partition._start.events import FollowersFetched
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -114,25 +115,19 @@ def _release_eligible(partition: Partition) -> None:
 
 
 def _check_front(partition: Partition) -> None:
-    """A leader whose log start is not recorded yields to an ISR member that has earlier records.
-
-    An inherited start counts as a deletion only once no follower has earlier records. That some follower starts there
-    too shows nothing, since it may have copied this log.
-    """
+    """A leader whose log start is not recorded yields to an ISR member that has earlier records."""
     log = partition.leader_log()
     if log is None or log.deleted_below == log.log_start_offset:
         return
     with partition.lock:
         own, followers = partition.replica.state, partition.remote_replicas
-        earliest = min((each.log_start_offset for each in followers.values()), default=-1)  # -1 before a first fetch
-        if earliest == log.notes.inherited_start == log.log_start_offset:
-            log.maybe_increment_log_start_offset(earliest, "no replica has earlier records")
+        log.change_start(FollowersFetched(tuple(each.log_start_offset for each in followers.values())))
         members = (each for broker, each in followers.items() if broker in partition.isr_state.isr)
         start = min((each.log_start_offset for each in members if each.log_start_offset >= 0), default=None)
         if start is None or partition.leader_log() is not log:
             return
         log.lower_unrecorded_start(start)
-        if max(start, log.recorded_start) >= log.log_start_offset or not own.guidance.is_guarded:
+        if not log.start.lacking(start) or not own.guidance.is_guarded:
             return
         partition.replica.take(events.LostRecords())
     logger.error(

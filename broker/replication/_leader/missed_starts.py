@@ -13,6 +13,9 @@ from odradek.broker.replication.partition import Partition
 from odradek.controller.zk._log_starts import LogStart, write_starts
 from odradek.controller.zk.access import ZnodeAccess
 from odradek.controller.zk.session import ZkError
+from odradek.log.partition._start.events import DeletionChecked
+from odradek.log.partition._start.machine import Effect
+from odradek.log.partition._start.owner import take
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.executor import Executor
 
@@ -68,13 +71,13 @@ class MissedStarts:
 
 
 def _newly_missed(partition: Partition) -> LogStart | None:
-    """A live ISR member that is behind gets the start with its next fetch."""
     log, isr = partition.leader_log(), partition.isr_state.isr
-    if log is None or log.topic_id is None or (start := log.deleted_below) <= log.notes.shared_start:
+    if log is None or log.topic_id is None or (start := log.deleted_below) <= log.start.shared:
         return None
+    following, absent = list[int](), list[int]()
     # Lock-free: `list` copies a dictionary's items in one step.
-    behind = [broker for broker, each in list(partition.remote_replicas.items()) if each.log_start_offset < start]
-    is_missed = any(broker not in isr or not partition.environment.is_alive(broker) for broker in behind)
-    if is_missed or not behind:
-        log.notes.shared_start = start
+    for broker, each in list(partition.remote_replicas.items()):
+        is_following = broker in isr and partition.environment.is_alive(broker)
+        (following if is_following else absent).append(each.log_start_offset)
+    is_missed = Effect.TELL_ZOOKEEPER in take(log, DeletionChecked(start, tuple(following), tuple(absent)))
     return LogStart(log.topic_id, partition.leader_epoch, start) if is_missed else None

@@ -77,7 +77,7 @@ def read_records(
             follower = partition.follower(params.replica_id, leader_epoch) if params.replica_id >= 0 else None
             leader_end = log.local.end.message_offset
             # A follower deletes its records below the start that it is told.
-            start = log.log_start_offset if follower is None else log.deleted_below
+            start = log.start.offset if follower is None else log.start.deleted_below
             result = LogReadResult(_NONE, None, None, log.high_watermark, log.last_stable_offset, start, leader_end)
             if last_fetched_epoch >= 0:
                 diverging = find_divergence(log, data)
@@ -174,7 +174,7 @@ def start_for_lagging(partition: Partition, data: FetchPartitionData) -> int:
     if log is None or log.deleted_below == log.log_start_offset:
         return -1
     has_records = 0 <= data.log_start_offset < data.fetch_offset
-    if has_records and log.log_start_offset != log.notes.inherited_start:
+    if has_records and not log.start.is_inherited:
         with suppress(StorageError):
             log.lower_unrecorded_start(data.log_start_offset)
     return log.deleted_below

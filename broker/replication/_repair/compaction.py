@@ -46,8 +46,8 @@ def summary_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> 
     summary.removed_below = max(removals.removed_below, removals.cleaning_below)
     summary.unknown_below, summary.settled_below = removals.unknown_below, max(cleaned, *removals)
     summary.stored_from = first if (first := stored_from(log)) < log.log_end_offset else MAX_INT64
-    if (start := log.recorded_start) > (deleted := log.deleted_below):
-        summary.passed = [Offsets(start=deleted, end=start)]
+    if passed := log.start.passed:
+        summary.passed = [Offsets(start=passed.start, end=passed.stop)]
     return summary
 
 

@@ -11,13 +11,8 @@ from functools import partial
 
 from odradek.broker.replication._repair.attempt import Attempt, Checks
 from odradek.broker.replication._repair.copies import Copies, NoCopyError, Waiver
-from odradek.broker.replication._repair.gaps import (
-    awaits_start,
-    compare_gaps,
-    follow_start,
-    lacks_front,
-    pass_lost_front,
-)
+from odradek.broker.replication._repair.front import awaits_start, follow_start, lacks_front, pass_lost_front
+from odradek.broker.replication._repair.gaps import compare_gaps
 from odradek.broker.replication._repair.peers import NO_ANSWER, Peers
 from odradek.broker.replication._replica import events
 from odradek.broker.replication.partition import Partition

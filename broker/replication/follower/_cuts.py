@@ -83,13 +83,12 @@ class FollowerCuts:
             log.lower_unrecorded_start(leader_start)
             if is_raised_by_start:
                 log.update_high_watermark(log.log_start_offset)
-        start = log.log_start_offset
-        if max(leader_start, log.recorded_start) >= start:
+        if not (lacking := log.start.lacking(leader_start)):
             return None
         if not self._is_expired(partition, log, leader_start):
-            return range(max(leader_start, log.recorded_start), start)
+            return lacking
         if log.env.is_config_current(partition.topic_partition, log.topic_id, log.config):
-            log.maybe_increment_log_start_offset(start, "the records before it have expired")
+            log.maybe_increment_log_start_offset(lacking.stop, "the records before it have expired")
         return None
 
     def _is_expired(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:

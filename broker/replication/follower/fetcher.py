@@ -509,7 +509,7 @@ class ReplicaFetcher:
             log = partition.log or log
             before = log.high_watermark
             after = log.update_high_watermark(answer.high_watermark) if answer.high_watermark != before else before
-            if answer.log_start_offset > log.deleted_below:
+            if answer.log_start_offset > log.start.deleted_below:
                 log.maybe_increment_log_start_offset(answer.log_start_offset, "leader offset increment")
                 log.store_start_soon()
         if after != before:

@@ -20,6 +20,7 @@ from odradek.log.management.manager import LogManager
 from odradek.log.partition._compacted import copy_removals
 from odradek.log.partition._damage import suspect
 from odradek.log.partition._producer_replay import producer_snapshot_at
+from odradek.log.partition._start.events import Moved
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
 
@@ -128,6 +129,7 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
                 future.maybe_assign_epoch_start_offset(entry.epoch, entry.start_offset)
         copy_removals(current, future)
         future.notes = current.notes
+        future.change_start(Moved(current.start))
         future.store_start()  # or a crash would forget which records were deleted
         try:
             log_manager.moves.replace_current(partition.topic_partition)
@@ -198,11 +200,11 @@ def _append(partition: Partition, current: PartitionLog, future: PartitionLog, d
 def _follow_offsets(current: PartitionLog, future: PartitionLog) -> None:
     if future.high_watermark != current.high_watermark:
         future.update_high_watermark(current.high_watermark)
-    recorded, deleted = current.recorded_start, current.deleted_below
-    if future.deleted_below < deleted <= future.high_watermark:
-        future.maybe_increment_log_start_offset(deleted, "following the current log's start offset")
-    if future.recorded_start < recorded <= future.high_watermark:
-        future.pass_missing_files(recorded, "following the current log's start offset")
-    if future.log_start_offset < current.log_start_offset <= future.high_watermark:
+    start = current.start
+    if future.deleted_below < start.deleted_below <= future.high_watermark:
+        future.maybe_increment_log_start_offset(start.deleted_below, "following the current log's start offset")
+    if future.recorded_start < start.recorded <= future.high_watermark:
+        future.pass_missing_files(start.recorded, "following the current log's start offset")
+    if future.log_start_offset < start.offset <= future.high_watermark:
         with future.lock:
-            future.set_log_start_offset(current.log_start_offset)
+            future.set_log_start_offset(start.offset)

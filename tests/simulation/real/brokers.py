@@ -27,6 +27,7 @@ from tests.simulation.real.network import Net
 from tests.simulation.real.runtime import Process, Runtime, runtime
 from tests.simulation.real.server import SimServer
 from tests.simulation.real.sessions import ZOOKEEPER, SimSession
+from tests.simulation.real.start_replay import StartReplay
 from tests.simulation.real.substitutes import SERVER, installed, simulate_all_locks
 from tests.simulation.zookeeper import ZooKeeperModel
 
@@ -226,6 +227,7 @@ class Cluster:
         self.new_store: Callable[[], Any] = lambda: None
         """The remote store of a broker that starts."""
         self.brokers = {number: SimBroker(self, number) for number in range(1, brokers + 1)}
+        self._starts = StartReplay(self.runtime)
         self._installed = installed(self.runtime, self.net, self.disk)
 
     def __enter__(self) -> Cluster:
@@ -235,6 +237,7 @@ class Cluster:
         for broker in self.brokers.values():
             os.mkdir(broker.directory)
         self.zookeeper = ZooKeeperModel(SystemClock())
+        self._starts.install(patch)
         patch(SERVER, "_halt", self._halt)
         patch(_succession, "LifeNote", LifeNotes(self.disk))
         patch(_succession, "boot_id", lambda: "simulation")
@@ -248,6 +251,7 @@ class Cluster:
                 if broker.up:
                     broker.kill()
             self.runtime.close(self.processes)
+            self._starts.check_all()
         finally:
             self._installed.__exit__(None, None, None)
 

@@ -152,6 +152,11 @@ def any_log_start_counts_as_recorded(patch):
     patch.setattr(loader, "_read_recorded_start", lambda directory: (8, 0))
 
 
+@mutation(Invariant.OWNED_START, a_recorded_start_outlasts_the_checkpoint)
+def a_second_writer_changes_the_start(patch):
+    patch.setattr(_doubts, "stored_history", lambda log: setattr(log, "start", log.start._replace(inherited=1)))
+
+
 @mutation(Invariant.DURABILITY, a_recorded_start_outlasts_the_checkpoint)
 def no_log_start_is_recorded(patch):
     patch.setattr(loader, "_read_recorded_start", lambda directory: (0, -1))

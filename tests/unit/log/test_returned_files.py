@@ -188,7 +188,7 @@ def test_a_cut_below_a_passed_start_lowers_it(tmp_path):
     parked = Parked(tmp_path)
     _cuts.start_over(parked.log, 0)
     parked.restart()
-    assert (parked.log.recorded_start, parked.log.notes.missing_below) == (0, 0)
+    assert (parked.log.recorded_start, parked.log.start.missing_below) == (0, 0)
 
 
 def copy_all(source, target):
