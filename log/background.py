@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from odradek.log._coalesced import Coalesced
 from odradek.timer.executor import run_logged
 
 if TYPE_CHECKING:
@@ -34,6 +35,7 @@ class BackgroundWrites:
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
         self._lock = threading.Lock()
+        self.coalesced = Coalesced()
         self._holders = 0
         self._waiting: deque[Callable[[], None]] = deque()
         self._delayed: list[Callable[[], None]] = []

@@ -34,10 +34,18 @@ class LogDurability(LogBase):
     def _on_leader_epochs_changed(self) -> None:
         self.active_segment.close_window()
         if self.leader_epoch_cache.is_urgent:
-            self.env.writes.soon("leader-epoch-cache-flush", self._in_directory(self.store_leader_epochs))
+            self._write_soon("leader-epoch-cache-flush", self.store_leader_epochs)
         else:
             # Recovery finds this epoch again, so the write can wait until the appends that came with it are done.
-            self.env.writes.later(self._in_directory(self.store_leader_epochs))
+            self._write_later(self.store_leader_epochs)
+
+    def _write_soon(self, name: str, write: Callable[[], None]) -> None:
+        writes = self.env.writes
+        writes.coalesced.request((name, write), write, lambda task: writes.soon(name, self._in_directory(task)))
+
+    def _write_later(self, write: Callable[[], None]) -> None:
+        writes = self.env.writes
+        writes.coalesced.request(write, write, lambda task: writes.later(self._in_directory(task)))
 
     def _in_directory(self, write: Callable[[], None]) -> Callable[[], None]:
         return self.env.disks[self.parent_dir].in_background(write)
@@ -62,7 +70,7 @@ class LogDurability(LogBase):
 
     def store_start_soon(self) -> None:
         """Or a kill would bring deleted records back until the next checkpoint, which may be a minute away."""
-        self.env.writes.later(self._in_directory(self.store_start))
+        self._write_later(self.store_start)
 
     def store_start(self) -> None:
         """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""
@@ -91,7 +99,7 @@ class LogDurability(LogBase):
             self.topic_id = topic_id
             self.metadata_dirty = True
             self._note_change()
-        self.env.writes.soon("flush-metadata-file", self._in_directory(self.maybe_flush_metadata_file))
+        self._write_soon("flush-metadata-file", self.maybe_flush_metadata_file)
 
     def correct_topic_id(self, topic_id: bytes) -> bool:
         """Take `topic_id` if partition.metadata, which has no checksum, has it with one character changed.

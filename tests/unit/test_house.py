@@ -49,7 +49,7 @@ ORDERS = {
         _sockets protocol sasl tls oauth config_providers client server
     """,
     "log": """
-        topic_partition errors java_values config _disk background helper_process _limited_process
+        topic_partition errors java_values config _disk _coalesced background helper_process _limited_process
         records files _directory producers partition cleaner management _remote tools
     """,
     "broker": """

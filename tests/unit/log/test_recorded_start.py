@@ -2,7 +2,10 @@
 
 import pytest
 
-from odradek.log.partition import _cuts
+from odradek.log._directory.log_dir import LogDir
+from odradek.log.background import DELAY_MS
+from odradek.log.files.checkpoint import _read_recorded_start
+from odradek.log.partition import _cuts, durability
 from odradek.log.partition.retention import delete_old_segments
 from odradek.log.tools.verify import Severity, Verifier
 from tests.unit.log.harness import append, contents, files_of
@@ -107,3 +110,40 @@ def test_leader_epochs_that_are_lost_or_older_are_rebuilt(tmp_path, content, cle
     path.unlink() if content is None else path.write_text(content)
     log = opened(harness, clean=clean, recovery_point=END if clean else 18)
     assert log.leader_epoch_cache.entries == [(0, 0), (1, 6), (2, 12), (3, 18)]
+
+
+def purge(log, offset):
+    log.maybe_increment_log_start_offset(offset, "DeleteRecords")
+    log.store_start_soon()
+
+
+def test_purges_on_a_slow_disk_queue_one_write_of_each_file(tmp_path, monkeypatch):
+    harness, queued = filled(tmp_path), []
+    log = opened(harness)
+    harness.tick(DELAY_MS)
+    monkeypatch.setattr(LogDir, "submit", lambda self, lane, work: queued.append(work))
+    for offset in range(1, END):
+        purge(log, offset)
+        harness.tick(DELAY_MS)
+    assert len(queued) == 2
+    for work in queued:
+        work()
+    assert _read_recorded_start(log.directory) == (END - 1, 3)
+    assert files_of(harness)["leader-epoch-checkpoint"] == b"0\n1\n3 %d\n" % (END - 1)
+
+
+def test_a_purge_during_a_write_is_stored_by_the_next_one(tmp_path, monkeypatch):
+    harness, written = filled(tmp_path), []
+    log = opened(harness)
+
+    def write(directory, offset, epoch):
+        written.append(offset)
+        if offset == 2:
+            purge(log, 4)
+            purge(log, 6)
+
+    monkeypatch.setattr(durability, "_write_recorded_start", write)
+    purge(log, 2)
+    for _ in range(4):
+        harness.tick(DELAY_MS)
+    assert written == [2, 6]
