@@ -70,7 +70,8 @@ class LogDurability(LogBase):
 
     def store_start_soon(self) -> None:
         """Or a kill would bring deleted records back until the next checkpoint, which may be a minute away."""
-        self._write_later(self.store_start)
+        if self.env._records_starts:
+            self._write_later(self.store_start)
 
     def store_start(self) -> None:
         """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""

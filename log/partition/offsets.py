@@ -164,6 +164,8 @@ class LogOffsets(LogDurability):
                 self.update_first_unstable_offset()
         if Effect.STORE_NOW in effects:
             self.store_start()
+        elif Effect.STORE_SOON in effects:
+            self.store_start_soon()
         return effects
 
     def maybe_increment_log_start_offset(self, offset: int, reason: str) -> bool:

@@ -123,7 +123,6 @@ def _inherit_start(log: PartitionLog) -> None:
     first_segment = range(first, log.log_end_offset if second is None else second.base_offset)
     is_inside_epoch = cut is not None and epochs.epoch_at(cut - 1) == epochs.epoch_at(cut)
     log.change_start(Inherited(first_segment, cut, is_inside_epoch))
-    log.store_start_soon()  # the next run inherits nothing
 
 
 def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int) -> Doubt:

@@ -304,7 +304,6 @@ def delete_records(partition: Partition, requested_offset: int) -> tuple[int, in
         if offset < 0 or offset > log.high_watermark:
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE)
         log.maybe_increment_log_start_offset(offset, "client delete records deletion")
-        log.store_start_soon()
         partition.end_rests()
         return offset, partition.low_watermark()
 

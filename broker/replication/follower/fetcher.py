@@ -511,7 +511,6 @@ class ReplicaFetcher:
             after = log.update_high_watermark(answer.high_watermark) if answer.high_watermark != before else before
             if answer.log_start_offset > log.start.deleted_below:
                 log.maybe_increment_log_start_offset(answer.log_start_offset, "leader offset increment")
-                log.store_start_soon()
         if after != before:
             self._moved_high_watermarks.append(tp)
         lag = answer.high_watermark - next_offset if answer.high_watermark > next_offset else 0

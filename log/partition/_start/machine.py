@@ -19,6 +19,8 @@ class Effect(Flag):
     """The log start offset has risen, so the leader epochs and producer states below it go."""
     REVEAL = auto()
     """Hidden records are served again."""
+    STORE_SOON = auto()
+    """The files no longer say what the value does."""
     STORE_NOW = auto()
     """The start must be on the disk before anything else happens to the log."""
 
@@ -36,7 +38,9 @@ class Step(NamedTuple):
 
 
 def step(start: Start, event: events.Event) -> Step:
-    return RULES[type(event)](start, event)
+    done = RULES[type(event)](start, event)
+    is_stored = isinstance(event, events.Loaded) or done.start.to_store == start.to_store
+    return done if is_stored else done.also(Effect.STORE_SOON)
 
 
 def _pass(start: Start, offset: int) -> Step:

@@ -114,7 +114,6 @@ def test_leader_epochs_that_are_lost_or_older_are_rebuilt(tmp_path, content, cle
 
 def purge(log, offset):
     log.maybe_increment_log_start_offset(offset, "DeleteRecords")
-    log.store_start_soon()
 
 
 def test_purges_on_a_slow_disk_queue_one_write_of_each_file(tmp_path, monkeypatch):
