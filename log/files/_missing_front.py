@@ -1,7 +1,7 @@
 """`missing-log-front`: the offsets at the front of a log whose files went missing, and which nothing has deleted.
 
-It qualifies `recorded-log-start`, whose format earlier releases fix, and is written before it. Those releases move the
-start without regard to this file, so it is void once the start lies beyond it. The functions raise `OSError`.
+It qualifies `recorded-log-start`, whose format earlier releases fix. Those releases move the start without regard to
+this file, so it is void once the start lies beyond it. The functions raise `OSError`.
 """
 
 from __future__ import annotations

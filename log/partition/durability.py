@@ -14,6 +14,7 @@ from odradek.log.files._missing_front import NO_FRONT, write_missing_front
 from odradek.log.files.checkpoint import _write_recorded_start, fsync_directory
 from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
+from odradek.log.partition._start.value import Stored
 from odradek.log.partition.base import LogBase
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
 
@@ -78,13 +79,14 @@ class LogDurability(LogBase):
         if (self._stored_start, self._stored_front) == self.start.to_store or not self.env._records_starts:
             return
         with self.io("recording the log start offset"), self.files_lock:
-            start, front = self.start.to_store
-            if not self.offline and self._stored_front != front:
-                write_missing_front(self.directory, front or NO_FRONT)
-                self._stored_front = front
-            if not self.offline and self._stored_start != start:
-                _write_recorded_start(self.directory, start, self.latest_epoch)
-                self._stored_start = start
+            wanted = self.start.to_store
+            while not self.offline and (stored := Stored(self._stored_start, self._stored_front)) != wanted:
+                start, front = stored.towards(wanted)
+                if start != stored.recorded:
+                    _write_recorded_start(self.directory, start, self.latest_epoch)
+                else:
+                    write_missing_front(self.directory, front or NO_FRONT)
+                self._stored_start, self._stored_front = start, front
 
     # ---- topic id
 

@@ -7,7 +7,7 @@ from enum import Flag, auto
 from typing import Any, NamedTuple
 
 from odradek.log.partition._start import events
-from odradek.log.partition._start.value import Start
+from odradek.log.partition._start.value import Start, Stored
 
 
 class Effect(Flag):
@@ -64,12 +64,9 @@ def _load(_: Start, loaded: events.Loaded) -> Step:
     is_valid = stored <= loaded.offsets.stop and not loaded.is_rewritten
     recorded = max(loaded.vouched, stored if is_valid else 0)
     offset = max(loaded.offsets.start, recorded)
-    start = Start(recorded, recorded, offset, has_local_front=loaded.local_front > offset)
-    if front is None:
-        start = start._replace(deleted_below=0)
-    elif front and recorded <= front.stop:  # or an earlier release has deleted further
-        missing_below = front.stop if recorded < front.stop else 0
-        start = start._replace(deleted_below=min(front.start, recorded), missing_below=missing_below)
+    deleted_below = Stored(recorded, front).deleted_below
+    missing_below = front.stop if front and recorded < front.stop else 0
+    start = Start(deleted_below, recorded, offset, missing_below, has_local_front=loaded.local_front > offset)
     # A higher start on the disk would delete the records that take its offsets.
     return Step(start, Effect.STORE_NOW if recorded < stored else Effect.NONE)
 

@@ -31,6 +31,20 @@ class Stored(NamedTuple):
     recorded: int = 0
     front: range | None = NO_FRONT
 
+    @property
+    def deleted_below(self) -> int:
+        if self.front is None:
+            return 0
+        if not self.front or self.recorded > self.front.stop:  # an earlier release deletes without changing the front
+            return self.recorded
+        return min(self.front.start, self.recorded)
+
+    def towards(self, wanted: Stored) -> Stored:
+        """The contents after one more file is written. A crash there must not make passed records look deleted."""
+        if wanted.recorded < self.recorded or wanted.front == self.front:
+            return self._replace(recorded=wanted.recorded)
+        return self._replace(front=wanted.front)
+
 
 class Front(NamedTuple):
     """What a replica sees of its first files, and the role that it has."""

@@ -191,6 +191,13 @@ def test_a_cut_below_a_passed_start_lowers_it(tmp_path):
     assert (parked.log.recorded_start, parked.log.start.missing_below) == (0, 0)
 
 
+@pytest.mark.parametrize("offset", [0, 6])
+def test_a_kill_at_any_step_of_such_a_cut_turns_no_passed_record_into_a_deleted_one(tmp_path, offset):
+    parked = Parked(tmp_path)
+    _, copies = killed_after_each_disk_call(parked.harness, lambda: _cuts.start_over(parked.log, offset))
+    assert {opened(copy, clean=False).deleted_below for copy in copies} == {0}
+
+
 def copy_all(source, target):
     while copy_set_aside(source, target, 100) is not None:
         pass
