@@ -58,7 +58,7 @@ from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_ch
 from odradek.log.partition.local_log import LocalLog, LogEnvironment, open_segment
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.recovery import _correct_epochs, _restore_epochs, _scan_segment
+from odradek.log.partition.recovery import _batch_epochs, _correct_epochs, _restore_epochs, _scan_segment
 from odradek.log.partition.retention import _remove_below_start
 from odradek.log.producers.producer_state import ProducerStateConfig, ProducerStateManager
 from odradek.log.topic_partition import TopicPartition
@@ -130,6 +130,7 @@ def open_log(
         epochs.is_durable = False  # the same holds for this file
     log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
     log._stored_start, log._stored_front = loaded.stored
+    log.notes.start_epoch = loader.start_epoch
     log.change_start(loaded)
     loader.checks.record(log)
     if log.start.passed and kind is DirectoryKind.CURRENT and env._records_starts:
@@ -169,7 +170,7 @@ class _Loader:
         self.checks = LoadChecks(directory, config, env, self.segments, epochs)
         self.rebuilt_segment = False
         self.is_shortened = False
-        self.stored_start, self._stored_epoch = _read_recorded_start(directory)
+        self.stored_start, self.start_epoch = _read_recorded_start(directory)
         self._vouched_start = 0 if env._records_starts else options.log_start_offset
         self.gap_offset: int | None = None
 
@@ -217,10 +218,18 @@ class _Loader:
         return Loaded(
             Stored(self.stored_start, read_missing_front(self.directory)),
             range(max(self.options.log_start_offset, begins), end),
-            is_rewritten=(self.epochs.epoch_at(self.stored_start - 1) or -1) > self._stored_epoch,
+            is_rewritten=self._is_rewritten(end),
             vouched=self._vouched_start,
             local_front=local_front,
         )
+
+    def _is_rewritten(self, end: int) -> bool:
+        """A start beyond the end deletes every record, so the batches are asked too, whose epochs cannot be lost."""
+        last = max((each.base_offset for each in self.segments if each.size), default=end)
+        batches = _batch_epochs(self.segments, last, end) if last < end < self.stored_start else ()
+        if any(epoch > self.start_epoch for epoch, _ in batches):
+            return True
+        return (self.epochs.epoch_at(self.stored_start - 1) or -1) > self.start_epoch
 
     def _check_epochs(self, start: int, earliest: int, recovery_point: int, end: int) -> None:
         if start < end and self.epochs.epoch_at(start) is None and not self.config.remote_storage_enable:

@@ -83,7 +83,9 @@ class LogDurability(LogBase):
             while not self.offline and (stored := Stored(self._stored_start, self._stored_front)) != wanted:
                 start, front = stored.towards(wanted)
                 if start != stored.recorded:
-                    _write_recorded_start(self.directory, start, self.latest_epoch)
+                    if (epoch := self.latest_epoch) is not None:
+                        self.notes.start_epoch = epoch
+                    _write_recorded_start(self.directory, start, self.notes.start_epoch)
                 else:
                     write_missing_front(self.directory, front or NO_FRONT)
                 self._stored_start, self._stored_front = start, front

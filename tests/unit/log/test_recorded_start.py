@@ -4,8 +4,9 @@ import pytest
 
 from odradek.log._directory.log_dir import LogDir
 from odradek.log.background import DELAY_MS
-from odradek.log.files.checkpoint import _read_recorded_start
+from odradek.log.files.checkpoint import _read_recorded_start, _write_recorded_start
 from odradek.log.partition import _cuts, durability
+from odradek.log.partition._damage import stored_from
 from odradek.log.partition.retention import delete_old_segments
 from odradek.log.tools.verify import Severity, Verifier
 from tests.unit.log.harness import append, contents, files_of
@@ -146,3 +147,33 @@ def test_a_purge_during_a_write_is_stored_by_the_next_one(tmp_path, monkeypatch)
     for _ in range(4):
         harness.tick(DELAY_MS)
     assert written == [2, 6]
+
+
+@pytest.mark.parametrize("has_cut_epochs", [False, True])
+def test_a_power_cut_that_ends_the_log_below_its_start_keeps_the_deletion_up_to_that_end(tmp_path, has_cut_epochs):
+    harness = trimmed(tmp_path, 8)
+    log = opened(harness)
+    purge(log, END - 1)
+    log.store_start()
+    if has_cut_epochs:
+        log.store_leader_epochs()
+    log.close_handles()
+    last = harness.partition_dir / f"{18:020d}.log"
+    last.write_bytes(last.read_bytes()[: last.stat().st_size // 3])
+    for _ in range(3):
+        log.close_handles()
+        log = opened(harness, clean=False)
+        assert (log.deleted_below, log.log_start_offset, stored_from(log), log.log_end_offset) == (20, 20, 20, 20)
+    append(log, *[b"new"] * 5, epoch=4)
+    log.close_handles()
+    assert contents(opened(harness, clean=False)) == [(offset, b"new") for offset in range(20, 25)]
+
+
+@pytest.mark.parametrize("has_epochs", [False, True])
+def test_a_start_beyond_the_end_deletes_no_records_of_a_later_epoch(tmp_path, has_epochs):
+    harness = filled(tmp_path)
+    _write_recorded_start(str(harness.partition_dir), END + 10, 2)
+    if not has_epochs:
+        (harness.partition_dir / "leader-epoch-checkpoint").unlink()
+    log = opened(harness)
+    assert (delete_old_segments(log), contents(log), _read_recorded_start(log.directory)[0]) == (0, RECORDS, 0)
