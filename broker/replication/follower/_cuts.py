@@ -38,14 +38,14 @@ class FollowerCuts:
         logger.warning(
             "%s: the leader's log start offset %d is above this replica's log end offset %d", tp, leader_start, end
         )
-        if recorded_start >= 0 and max(recorded_start, log.local_log_start_offset) < end:
+        recorded = leader_start if recorded_start < 0 else min(recorded_start, leader_start)
+        if kept := log.start.overtaken(range(log.local.segments.first_base_offset or 0, end), recorded):
             logger.error("%s: the leader cannot show that these records were deleted, so they are set aside", tp)
-            self.truncation.on_set_aside(end - max(recorded_start, log.local_log_start_offset))
+            self.truncation.on_set_aside(len(kept))
             partition.truncate_fully_and_start_at(leader_start, salvages=True)
         else:
             partition.truncate_fully_and_start_at(leader_start)
         log = partition.log or log
-        recorded = leader_start if recorded_start < 0 else min(recorded_start, leader_start)
         log.maybe_increment_log_start_offset(recorded, "leader offset increment")
         log.store_start()  # or after a kill, the missing files would look like a loss
         if is_questionable(log):

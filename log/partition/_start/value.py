@@ -95,6 +95,10 @@ class Start(NamedTuple):
     def undeleted(self, offsets: range) -> range:
         return range(max(offsets.start, self.deleted_below), offsets.stop)
 
+    def overtaken(self, files: range, leader_deleted: int) -> range:
+        """What a follower sets aside when its leader starts after its end. Hidden records may be last copies too."""
+        return self.undeleted(range(max(files.start, leader_deleted), files.stop))
+
     def lacking(self, other_start: int) -> range:
         """The hidden offsets that another replica serves. A follower fetches them again, and a leader resigns."""
         return range(max(other_start, self.recorded), self.offset)

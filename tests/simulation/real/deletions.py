@@ -197,3 +197,17 @@ def a_replica_that_copied_an_inherited_start_confirms_no_deletion(site):
     site.settle(1, 2, 3)
     if site.stored(3, "*.log") != site.values:
         raise InvariantBroken(Invariant.KEPT_COPIES, "broker 3 has deleted the last copy of committed records")
+
+
+@script
+def a_follower_that_starts_over_keeps_the_records_that_a_wrong_checkpoint_hides(site):
+    site.begin(4, min_insync_replicas=1)
+    site.stop(2, 3)
+    site.produce(36)
+    site.kill(1)
+    site.lose_segments(slice(0, 1))
+    with site.disk(2) as (log_dir, _):
+        log_dir.names[LOG_STARTS] = File(b"0\n1\nqueue 0 4\n")
+    site.start(1, 2)
+    site.settle(1, 2)
+    site.check_set_aside(site.values[:4], 2)
