@@ -79,6 +79,8 @@ def _inherit(start: Start, left: events.Inherited) -> Step:
     A run that was killed soon after a deletion has cut the epochs, but not checkpointed the start. Such a cut lies in
     the first segment and inside an epoch, whereas an epoch file that was lost begins again at any later batch.
     """
+    if left.epochs_from is not None and left.epochs_from < left.first_segment.start:
+        return Step(start)  # files have gone that no deletion explains
     start, first, cut = start._replace(inherited=start.offset), left.first_segment.start, left.epochs_from or 0
     if cut == start.offset > first:
         return _delete(start, cut)

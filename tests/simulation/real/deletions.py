@@ -211,3 +211,23 @@ def a_follower_that_starts_over_keeps_the_records_that_a_wrong_checkpoint_hides(
     site.start(1, 2)
     site.settle(1, 2)
     site.check_set_aside(site.values[:4], 2)
+
+
+@script
+def files_that_all_replicas_miss_during_an_upgrade_are_set_aside_when_they_return(site):
+    site.begin()
+    name, second, parked = f"{0:020}.log", site.log(1).local.segments.base_offsets()[1], {}
+    site.stop(3, 2, 1)
+    _upgrade(site)
+    for number in (1, 2, 3):
+        with site.disk(number) as (_, log):
+            parked[number] = log.names.pop(name)
+    site.start(1, 2, 3)
+    site.settle(1, 2, 3)
+    site.stop(3, 2, 1)
+    for number, file in parked.items():
+        with site.disk(number) as (_, log):
+            log.names[name] = file
+    site.start(1, 2, 3)
+    site.settle(1, 2, 3)
+    site.check_set_aside(site.values[:second], 1, 2, 3)
