@@ -5,6 +5,7 @@
 | starts after the follower's end, by retention or DeleteRecords    | starts over                                   |
 | starts after the follower's end without a record of why           | sets its log aside, and starts over           |
 | has records before the follower's unrecorded start                | shows them again, or has them repaired        |
+| has reused offsets that the follower, now empty, had deleted      | starts over where their histories part        |
 """
 
 from __future__ import annotations
@@ -23,7 +24,12 @@ logger = logging.getLogger("broker.replication.follower.fetcher")
 
 def is_questionable(log: PartitionLog) -> bool:
     """Whether the log may lack records before its start, which only a leader can tell."""
-    return log.recorded_start < log.log_start_offset
+    return log.recorded_start < log.log_start_offset or _is_emptied(log)
+
+
+def _is_emptied(log: PartitionLog) -> bool:
+    """Whether all its records are gone with their leader epochs, so that no fetch can show a divergence."""
+    return log.latest_epoch is None and 0 < log.recorded_start == log.log_end_offset
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,12 +54,15 @@ class FollowerCuts:
         log = partition.log or log
         log.maybe_increment_log_start_offset(recorded, "leader offset increment")
         log.store_start()  # or after a kill, the missing files would look like a loss
-        if is_questionable(log):
+        if log.start.hidden:
             announce(log)  # the leader may have passed missing files
 
     def restore(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
         """For a log that `is_questionable`. False if it must not fetch yet, since it would then count as whole."""
         own = partition.replica.state
+        if _is_emptied(log) and leader_start < log.recorded_start and not own.is_in_isr:
+            self._rejoin_history(partition, log)
+            return True
         missing = self._missing_front(partition, log, leader_start)
         if missing is None:
             return True
@@ -76,6 +85,17 @@ class FollowerCuts:
         )  # fmt: skip
         partition.truncate_fully_and_start_at(missing.start, salvages=True)
         return True
+
+    def _rejoin_history(self, partition: Partition, log: PartitionLog) -> None:
+        """As a leader, this replica would otherwise delete the records that have taken its deleted offsets."""
+        end = self.truncation.end_of_epoch(partition, max(0, log.notes.start_epoch)).end_offset
+        if 0 <= end < log.recorded_start:
+            logger.warning(
+                "%s: the leader's records from offset %d on are newer than the log start offset %d; fetching them",
+                partition.topic_partition, end, log.recorded_start,
+            )  # fmt: skip
+            self.truncation.lose(partition)
+            partition.truncate_fully_and_start_at(end)
 
     def _missing_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> range | None:
         with partition.lock:

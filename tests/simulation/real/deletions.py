@@ -127,6 +127,24 @@ def an_earlier_start_deletes_no_records_that_took_its_offsets(site):
     site.check_whole(2, 3)
 
 
+@script
+def a_replica_that_deleted_all_its_records_fetches_those_that_took_their_offsets(site):
+    site.begin(10, min_insync_replicas=1)
+    site.stop(3, 2)
+    site.produce(20)
+    site.delete_records(30)
+    site.stop(1)
+    site.start(2)
+    site.wait(lambda: site.standing().fallback == 2)
+    assert site.elect(1) == 0
+    site.values[10:], site.first = [], 10
+    site.produce(40)
+    site.start(1, 3)
+    site.settle(1, 2, 3)
+    assert site.elect(0) == 0
+    site.check_whole(1, 2, 3)
+
+
 def _upgrade(site):
     """Leaves only the znodes and files of Kafka and of releases before 0.4.0."""
     site.stop(4)
