@@ -44,14 +44,16 @@ class MissedStarts:
     def write(self, partitions: Iterable[Partition]) -> None:
         """The same, but it waits for ZooKeeper. Raises `ZkError`."""
         self._note(partitions)
+        tried: dict[TopicPartition, LogStart] = {}
         while True:
             with self._lock:
-                if not (starts := dict(self._due)):
+                if not (starts := {tp: start for tp, start in self._due.items() if tried.get(tp) != start}):
                     self._is_writing = False
                     return
-            changed = set(write_starts(self._zk, starts))
+            refused = set(write_starts(self._zk, starts))
+            tried |= starts
             with self._lock:
-                self._due = {tp: start for tp, start in self._due.items() if tp in changed or starts.get(tp) != start}
+                self._due = {tp: start for tp, start in self._due.items() if tp in refused or starts.get(tp) != start}
 
     def shutdown(self) -> None:
         self._executor.shutdown(0)

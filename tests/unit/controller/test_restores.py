@@ -7,9 +7,10 @@ import pytest
 from odradek.controller._eligibility import barred_of, voided, with_eligibility
 from odradek.controller.zk import paths
 from odradek.controller.zk._eligible import decode_eligibility, encode_eligibility
-from odradek.controller.zk._log_starts import LogStart, read_starts, write_starts
+from odradek.controller.zk._log_starts import LogStart, read_starts, start_path, write_starts
 from odradek.controller.zk._restore_mark import RESTORE_MARK, try_mark
 from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.ops import Code, Create, GetData, Response
 from odradek.controller.zk.payloads import PartitionState, _Eligibility
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import History, Report
@@ -57,6 +58,22 @@ def test_a_deposed_leader_does_not_lower_a_start(zk):
     for epoch, offset in ((5, 30), (6, 40), (5, 35)):
         assert write_starts(zk, {TP: LogStart(TOPIC_ID, epoch, offset)}) == []
     assert read_starts(zk, [TP]) == {TP: LogStart(TOPIC_ID, 6, 40)}
+
+
+@pytest.mark.parametrize("refused", [Create, GetData])
+def test_a_refused_start_holds_up_no_other(zk, monkeypatch, caplog, refused):
+    other, start, submit = TopicPartition("orders", 1), LogStart(TOPIC_ID, 5, 30), zk.session.submit
+    for each in (TP, other):
+        zk.create_recursive(paths.topic_partition(each))
+
+    def answer(request):
+        is_refused = isinstance(request, refused) and request.path == start_path(TP)
+        return Response(Code.NO_AUTH) if is_refused else submit([request])[0]
+
+    monkeypatch.setattr(zk.session, "submit", lambda requests: list(map(answer, requests)))
+    assert write_starts(zk, {TP: start, other: start}) == [TP]
+    assert read_starts(zk, [TP, other]) == {other: start}
+    assert f"{start_path(TP)}: NO_AUTH" in caplog.text
 
 
 def test_all_that_an_election_stores_is_read_again():
