@@ -5,15 +5,16 @@ from __future__ import annotations
 import logging
 import os
 import threading
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import islice
 
 from odradek.log._directory.admission import GO, REFUSE, Use
+from odradek.log.cleaner._positions import Positions
 from odradek.log.cleaner.cleanable import LogToClean, cleanable_offsets, is_candidate, log_to_clean
 from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
-from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
+from odradek.log.files.checkpoint import CLEANER_CHECKPOINT
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -60,7 +61,7 @@ class CleanerManager:
         self._cleaners: dict[TopicPartition, int] = {}
         """The thread that has each log in progress. Lock-free for the watch over the disks."""
         self._uncleanable: dict[str, set[TopicPartition]] = {}
-        self._checkpoints: dict[str, OffsetCheckpoint] = {}
+        self._checkpoints: dict[str, Positions] = {}
         self._position_locks: dict[str, TracedLock] = {}
         self.facts = SelectionFacts(last_run_ms=clock.wall_ms())
         self.requested: set[TopicPartition] = set()
@@ -68,12 +69,12 @@ class CleanerManager:
 
     # ---- positions
 
-    def checkpoint_of(self, log_dir: str) -> OffsetCheckpoint:
+    def checkpoint_of(self, log_dir: str) -> Positions:
         """The cleaner's checkpoint file of a log directory; created empty when first used."""
         with self._positions_of(log_dir):
             found = self._checkpoints.get(log_dir)
             if found is None:
-                found = OffsetCheckpoint(os.path.join(log_dir, CLEANER_CHECKPOINT), log_dir)
+                found = Positions(os.path.join(log_dir, CLEANER_CHECKPOINT), log_dir)
                 found.create_if_absent()
                 self._checkpoints[log_dir] = found
             return found
@@ -87,8 +88,16 @@ class CleanerManager:
 
         Only a log's own directory counts: a crash in a move leaves an old position in the other.
         """
+        return dict(self._stored(log_dir))
+
+    def position_of(self, log: PartitionLog) -> int | None:
+        """Up to where one log is clean. The cost does not grow with the number of logs."""
+        return self._stored(log.parent_dir).get(log.topic_partition)
+
+    def _stored(self, log_dir: str) -> Mapping[TopicPartition, int]:
         try:
-            return self.checkpoint_of(log_dir).read_intact()
+            with self._positions_of(log_dir):
+                return self.checkpoint_of(log_dir).current()
         except StorageError as error:
             self._on_io_error(log_dir, str(error))
             return {}
@@ -98,7 +107,7 @@ class CleanerManager:
         with self._positions_of(log_dir):
             try:
                 checkpoint = self.checkpoint_of(log_dir)
-                stored = checkpoint.read_intact()
+                stored = checkpoint.current()
                 with_position = (log for log in self._logs() if log.topic_partition in stored)
                 known = {log.topic_partition for log in with_position if log.parent_dir == log_dir}
                 positions = {other: o for other, o in stored.items() if other in known and other != tp}
@@ -111,7 +120,7 @@ class CleanerManager:
     def maybe_truncate_position(self, log_dir: str, tp: TopicPartition, offset: int) -> None:
         """A truncation to a segment that begins at `offset`: nothing above it is clean any more."""
         with self._positions_of(log_dir):
-            position = self.positions(log_dir).get(tp)
+            position = self._stored(log_dir).get(tp)
             if position is not None and position > offset:
                 self.update_position(log_dir, tp, offset)
 
@@ -269,7 +278,7 @@ class CleanerManager:
             self._enter(tp)
         found = None
         try:
-            position = (self.positions(log.parent_dir) if positions is None else positions).get(tp)
+            position = self.position_of(log) if positions is None else positions.get(tp)
             offsets = cleanable_offsets(log, position, now)
             if (offsets.reset_checkpoint or positions is None) and log not in self._logs():
                 return None  # deleted or moved since the logs were listed

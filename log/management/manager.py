@@ -447,7 +447,7 @@ class LogManager:
 
     def first_dirty_offset(self, log: PartitionLog) -> int:
         """Below it, compaction may have left gaps."""
-        return 0 if self.cleaner is None else self.cleaner.manager.positions(log.parent_dir).get(log.topic_partition, 0)
+        return 0 if self.cleaner is None else self.cleaner.manager.position_of(log) or 0
 
     def truncate_to(
         self,

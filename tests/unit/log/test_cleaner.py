@@ -20,6 +20,7 @@ from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.plan import group_segments, plan_cleaning
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogCleaningAbortedError, LogError
+from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
@@ -402,6 +403,16 @@ def test_groups_fit_a_segment(harness: Harness) -> None:
 
 
 # The service
+
+
+def test_the_checkpoint_is_read_only_when_its_file_has_changed(harness, monkeypatch):
+    log, reads, read = _open(harness), [], CheckpointFile.read
+    manager = _cleaner(log, harness).manager
+    manager.update_position(log.parent_dir, TP, 7)
+    monkeypatch.setattr(CheckpointFile, "read", lambda file: reads.append(file.path) or read(file))
+    assert (manager.positions(log.parent_dir), reads, manager.position_of(log)) == ({TP: 7}, [], 7)
+    (harness.directory / "cleaner-offset-checkpoint").write_text("damaged")
+    assert (manager.position_of(log), len(reads)) == (None, 1)
 
 
 def test_step_cleans_and_remembers(harness: Harness) -> None:
