@@ -217,7 +217,8 @@ class _Loader:
             local_front = 0 if watched(os.path.exists, self._in_dir(START_CHECKPOINT)) else first
         return Loaded(
             Stored(self.stored_start, read_missing_front(self.directory)),
-            range(max(self.options.log_start_offset, begins), end),
+            max(self.options.log_start_offset, begins),
+            end,
             is_rewritten=self._is_rewritten(end),
             vouched=self._vouched_start,
             local_front=local_front,

@@ -13,8 +13,9 @@ class Loaded(NamedTuple):
     """The directory has been read and recovered."""
 
     stored: Stored
-    offsets: range
-    """The log has these offsets according to its segments, its remote part and Kafka's checkpoint."""
+    begins: int
+    """The log begins here according to its segments, its remote part and Kafka's checkpoint."""
+    end: int
     is_rewritten: bool
     """Records of a later leader epoch lie below the stored start, so another release has cut the log there."""
     vouched: int = 0

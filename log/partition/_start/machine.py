@@ -62,9 +62,9 @@ def _forget_from(start: Start, offset: int) -> Start:
 def _load(_: Start, loaded: events.Loaded) -> Step:
     stored, front = loaded.stored
     # A power cut can take the end of the log below a start that was synced. What is left of a deletion stays deleted.
-    kept = stored if stored <= loaded.offsets.stop else min(loaded.stored.deleted_below, loaded.offsets.stop)
+    kept = stored if stored <= loaded.end else min(loaded.stored.deleted_below, loaded.end)
     recorded = max(loaded.vouched, 0 if loaded.is_rewritten else kept)
-    offset = max(loaded.offsets.start, recorded)
+    offset = max(loaded.begins, recorded)
     deleted_below = Stored(recorded, front).deleted_below
     missing_below = front.stop if front and recorded < front.stop else 0
     start = Start(deleted_below, recorded, offset, missing_below, has_local_front=loaded.local_front > offset)
