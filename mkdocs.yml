@@ -171,6 +171,7 @@ nav:
       - Architecture: development/architecture.md
       - Code tour: development/tour.md
       - Protocols and formats: development/internals.md
+      - The start of a log: development/log-start.md
       - Contributing: development/contributing.md
       - Running the tests: development/testing.md
       - Simulation: development/simulation.md

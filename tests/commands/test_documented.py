@@ -49,6 +49,8 @@ SHORT_FORMS = {
     "tests.simulation.real.mutations": ["--seeds 40 an_abort_commits"],
     "tests.simulation.restores": ["0 1"],
     "tests.simulation.restores.mutations": ["an_adopted_log_is_not_compared"],
+    "tests.simulation.starts": ["0 1"],
+    "tests.simulation.starts.comparison": ["HEAD 0 1"],
     "tests.simulation.tiered": ["0 1"],
     "tests.simulation.tiered.mutations": ["local_retention_does_not_wait_for_the_upload"],
     "tests.site.generated": [""],
