@@ -52,6 +52,7 @@ class FollowerCuts:
         else:
             partition.truncate_fully_and_start_at(leader_start)
         log = partition.log or log
+        log.notes.start_epoch = partition.leader_epoch
         log.maybe_increment_log_start_offset(recorded, "leader offset increment")
         log.store_start()  # or after a kill, the missing files would look like a loss
         if log.start.hidden:
@@ -60,8 +61,8 @@ class FollowerCuts:
     def restore(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
         """For a log that `is_questionable`. False if it must not fetch yet, since it would then count as whole."""
         own = partition.replica.state
-        if _is_emptied(log) and leader_start < log.recorded_start and not own.is_in_isr:
-            self._rejoin_history(partition, log)
+        if _is_emptied(log) and leader_start < log.recorded_start:
+            self._rejoin_history(partition, log, leader_start)
             return True
         missing = self._missing_front(partition, log, leader_start)
         if missing is None:
@@ -86,12 +87,16 @@ class FollowerCuts:
         partition.truncate_fully_and_start_at(missing.start, salvages=True)
         return True
 
-    def _rejoin_history(self, partition: Partition, log: PartitionLog) -> None:
+    def _rejoin_history(self, partition: Partition, log: PartitionLog, leader_start: int) -> None:
         """As a leader, this replica would otherwise delete the records that have taken its deleted offsets."""
-        end = self.truncation.end_of_epoch(partition, max(0, log.notes.start_epoch)).end_offset
+        epoch = log.notes.start_epoch
+        answer = self.truncation.end_of_epoch(partition, epoch)
+        # An unclean leader that has never seen the epoch cannot tell where the histories part.
+        is_unknown = (epoch < 0 or answer.epoch != epoch) and partition.replica.state.guidance.unclean_epoch > epoch
+        end = leader_start if is_unknown else answer.end_offset
         if 0 <= end < log.recorded_start:
             logger.warning(
-                "%s: the leader's records from offset %d on are newer than the log start offset %d; fetching them",
+                "%s: the leader's records from offset %d on may be newer than the deletion below %d; fetching them",
                 partition.topic_partition, end, log.recorded_start,
             )  # fmt: skip
             self.truncation.lose(partition)

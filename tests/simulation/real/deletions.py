@@ -145,6 +145,21 @@ def a_replica_that_deleted_all_its_records_fetches_those_that_took_their_offsets
     site.check_whole(1, 2, 3)
 
 
+@script
+def an_emptied_replica_keeps_its_start_under_a_leader_of_the_same_history(site):
+    site.begin(10)
+    site.stop(1)
+    site.start(1)
+    site.produce(10)
+    site.settle(1, 2, 3)
+    site.log(3).maybe_increment_log_start_offset(20, "its own retention has run first")
+    site.stop(3)
+    site.start(3)
+    site.settle(1, 2, 3)
+    if site.log(3).log_start_offset != 20:
+        raise InvariantBroken(Invariant.NO_SECOND_COPY, "broker 3 has fetched its deleted records again")
+
+
 def _upgrade(site):
     """Leaves only the znodes and files of Kafka and of releases before 0.4.0."""
     site.stop(4)
