@@ -79,7 +79,8 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
         first_batch = None if segment.broken else segment.translate_offset(offset)
         log.change_start(Cutting(offset))
         unseal(log.directory, (each.base_offset for each in local.segments.from_floor(offset)))
-        committed = range(offset, end if is_committed or max(offset, log.log_start_offset) < log.high_watermark else 0)
+        served = max(offset, log.log_start_offset)
+        committed = range(served, end if is_committed or served < log.high_watermark else 0)
         if (salvages or keeps_damage) and (size := segment.size_below(offset)) < segment.size:
             _salvage_range(segment.records, range(size, segment.size), _part_in(log, segment, committed))
         if salvages or keeps_damage:
@@ -181,6 +182,7 @@ def _start_over(
     tp, local, is_tiered = log.topic_partition, log.local, log.config.remote_storage_enable
     start = offset if log_start_offset is None else log_start_offset
     given_up = range(min(offset, log.local_log_start_offset), log.log_end_offset)
+    undeleted = log.start.undeleted(range(log.log_end_offset))
     log.change_start(Cutting(start))
     unseal(log.directory, local.segments.base_offsets())
     if remote is not None:
@@ -191,7 +193,7 @@ def _start_over(
         if is_tiered:  # after a crash, the offsets between an older start and the new segment would count as uploaded
             _write_start(log.directory, max(start, log.log_start_offset))
     if salvages:
-        _salvage(log, list(local.segments), range(log.log_end_offset))
+        _salvage(log, list(local.segments), undeleted)
     local.remove_all_files(f"full truncation to {offset}")
     log.producers.truncate_fully_and_start_at(offset)
     if remote is not None:
@@ -229,10 +231,9 @@ def _salvage(log: PartitionLog, segments: Sequence[LogSegment], committed: range
 
 
 def _part_in(log: PartitionLog, segment: LogSegment, offsets: range) -> range:
-    """Without what lies below the log start offset."""
     following = log.local.segments.higher(segment.base_offset)
     end = log.log_end_offset if following is None else following.base_offset
-    return range(max(offsets.start, segment.base_offset, log.log_start_offset), min(offsets.stop, end))
+    return range(max(offsets.start, segment.base_offset), min(offsets.stop, end))
 
 
 def _sync_end(log: PartitionLog) -> None:

@@ -244,6 +244,7 @@ def a_follower_that_starts_over_keeps_the_records_that_a_wrong_checkpoint_hides(
     site.start(1, 2)
     site.settle(1, 2)
     site.check_set_aside(site.values[:4], 2)
+    assert site.log(2).notes.committed_aside == 4
 
 
 @script
