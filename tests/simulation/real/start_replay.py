@@ -35,5 +35,5 @@ class StartReplay:
 
     def _check(self, log):
         start, replayed = log.start, self._replayed[log]
-        if start != replayed or not 0 <= start.deleted_below <= start.recorded <= start.offset:
+        if start != replayed or not 0 <= start.deleted_below <= start.recorded <= start.offset <= log.log_end_offset:
             raise InvariantBroken(Invariant.OWNED_START, f"{log.directory} has {start}; its events give {replayed}")

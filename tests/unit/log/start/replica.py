@@ -1,4 +1,4 @@
-"""One replica of a partition with six records in three segments. The product's `step` makes all its decisions."""
+"""One replica of a partition with six records in three segments. Only the product's `step` changes its start."""
 
 from functools import lru_cache
 from typing import NamedTuple

@@ -3,6 +3,9 @@
 A sequence has a bounded number of disturbances, which are orders and faults. Between them, the brokers take any
 number of their own steps in any order, so a replica that takes none is absent. All records count as committed, and no
 log is tiered or compacted; `tests/simulation/starts` covers those on whole brokers.
+
+The model has no leader epochs, and assumes that they do their job: a replica that has diverged finds the place at its
+next fetch and does not lead before, and a start in ZooKeeper does not apply to reused offsets.
 """
 
 from collections import deque
