@@ -10,7 +10,7 @@ Three offsets divide the front of a log into four parts:
 - A record is *hidden* if nothing explains why the log starts after it. Its file may be lost, or Kafka's checkpoint may
   be wrong. The record is served again once another copy shows that it should be.
 
-These invariants hold, and `tests/unit/log/start` asserts them:
+These invariants hold, and `tests/simulation/starts/sequences.py` asserts them:
 
 1. The offsets keep their order: `deleted_below <= recorded <= offset`, and `offset` is at most the log end offset.
 2. Only a deletion raises `deleted_below`, and a file is deleted only if all its records lie below that offset.

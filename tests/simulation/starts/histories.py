@@ -69,10 +69,10 @@ class History:
         self.site = site = Site(self.cluster, self.cluster.patch)
         site.start(4, *REPLICAS)
         site.create_topic(segment_bytes=300, min_insync_replicas=self.rng.choice((1, 2)), **_KINDS[self.kind][1])
-        self.append(12)
+        self.append(20)
         steps = {
             self.append: 4, self.delete_records: 3, self.expire: 1, self.stop: 1, self.kill: 1, self.cut_power: 1,
-            self.start: 5, self.park: 3, self.put_back: 2, self.wipe: 1, self.change_checkpoint: 1, self.upgrade: 2,
+            self.start: 5, self.park: 3, self.put_back: 3, self.wipe: 1, self.change_checkpoint: 1, self.upgrade: 2,
             self.truncate: 1, self.elect: 1, self.move: 1,
         }  # fmt: skip
         for step in self.rng.choices(list(steps), list(steps.values()), k=STEPS):
@@ -93,7 +93,7 @@ class History:
 
     def delete_records(self):
         if (log := self._log(leader := self.site.state.leader)) is not None:
-            offset = min(log.high_watermark, log.deleted_below + self.rng.choice((1, 5, 6, 9, 100)))
+            offset = min(log.high_watermark, log.deleted_below + self.rng.choice((1, 1, 3, 5, 6, 9, 100)))
             self.deletable = max(self.deletable, offset)
             wanted = DeleteRecordsTopic(name=TP.topic, partitions=[DeleteRecordsPartition(offset=offset)])
             self._ask(leader, DeleteRecordsRequest(topics=[wanted], timeout_ms=300), 2)
@@ -169,8 +169,10 @@ class History:
 
     def park(self):
         suffix = self.rng.choice(("", "log"))
-        for number, _, log in self._disks(self._some()):
+        self.append()
+        for number, _, log in self._disks(self.rng.choice((REPLICAS, self._some()))):
             self._park(number, log, suffix)
+        self.cluster.runtime.run_for(self.rng.choice((0, 1_600)))
 
     def _park(self, number, log, suffix=""):
         for base in _bases(log)[:-1][:1]:

@@ -5,14 +5,41 @@ import pytest
 from odradek.log.partition._start import events, machine
 from odradek.log.partition._start.machine import RULES, Step
 from odradek.log.partition._start.value import Start, Stored
+from tests.simulation.starts.replica import Broken
+from tests.simulation.starts.sequences import (
+    Limit,
+    emptied,
+    expired,
+    explore,
+    healthy,
+    lagging,
+    parked,
+    purged,
+    upgraded,
+)
 from tests.support.paths import ROOT
-from tests.unit.log.start.replica import Broken
-from tests.unit.log.start.sequences import Limit, explore, running, upgraded
+
+COARSE, FINE = True, False
 
 
-@pytest.mark.parametrize(("beginnings", "disturbances"), [(running, 1), (upgraded, 0)])
-def test_the_shortest_sequences_keep_the_invariants(beginnings, disturbances):
-    assert explore(beginnings, disturbances) > 1_000
+@pytest.mark.parametrize(("beginnings", "disturbances"), [(purged, 2), (parked, 2), (lagging, 1), (upgraded, 0)])
+def test_short_sequences_keep_the_invariants(beginnings, disturbances):
+    assert explore(beginnings, disturbances, is_coarse=True) > 100
+
+
+@pytest.mark.parametrize(
+    ("beginnings", "disturbances", "is_coarse"),
+    [
+        *((each, 3, COARSE) for each in (purged, parked, lagging)),
+        *((each, 2, COARSE) for each in (emptied, expired)),
+        (upgraded, 1, COARSE),
+        (healthy, 2, FINE),
+        *((each, 1, FINE) for each in (parked, lagging)),
+        (upgraded, 0, FINE),
+    ],
+)
+def test_longer_sequences_keep_the_invariants(beginnings, disturbances, is_coarse):
+    assert explore(beginnings, disturbances, is_coarse=is_coarse) > 1_000
 
 
 def test_every_event_has_a_rule():
@@ -20,7 +47,15 @@ def test_every_event_has_a_rule():
 
 
 @pytest.mark.parametrize("limit", Limit)
-def test_the_manual_states_each_limit(limit):
+def test_each_limit_is_needed_and_stated_in_the_manual(limit):
+    searches = {
+        Limit.UNSTORED: (purged, 1, FINE),
+        Limit.UNTOLD: (expired, 2, COARSE),
+        Limit.INHERITED: (upgraded, 0, COARSE),
+    }
+    beginnings, disturbances, is_coarse = searches[limit]
+    with pytest.raises(Broken, match="deleted records"):
+        explore(beginnings, disturbances, set(Limit) - {limit}, is_coarse=is_coarse)
     assert limit.value in " ".join((ROOT / "docs/concepts/replication.md").read_text().split())
 
 
@@ -68,30 +103,27 @@ def the_front_is_always_written_first(patch):
     )
 
 
-def a_start_beyond_the_end_is_discarded(patch):
-    before(patch, events.Loaded, lambda _, it: it._replace(is_rewritten=it.stored.recorded > it.end))
-
-
-def catches(fault, beginnings, disturbances, message):
-    with pytest.MonkeyPatch.context() as patch:
-        fault(patch)
-        with pytest.raises(Broken, match=message):
-            explore(beginnings, disturbances)
-
-
 @pytest.mark.parametrize(
     ("fault", "beginnings", "disturbances", "message"),
     [
-        # Commit 840f449b fixed these three.
+        # Commit 840f449b fixed the first three, and 4b1adb47 the next two.
         (one_follower_confirms_an_inherited_start, upgraded, 0, "undeleted records count as deleted"),
         (epochs_that_begin_in_any_segment_explain_missing_ones, upgraded, 0, "passes records"),
         (an_inherited_start_is_not_stored, upgraded, 0, "never stored"),
-        # Commit 4b1adb47 fixed these two.
-        (passed_records_count_as_deleted, running, 0, "undeleted records count as deleted"),
-        (returned_files_are_deleted, running, 1, "are deleted with undeleted records"),
+        (passed_records_count_as_deleted, parked, 0, "undeleted records count as deleted"),
+        (returned_files_are_deleted, parked, 1, "are deleted with undeleted records"),
         (files_that_are_lost_at_an_upgrade_are_inherited, upgraded, 0, "undeleted records count as deleted"),
-        (hidden_records_are_not_set_aside, running, 1, "are deleted with undeleted records"),
+        (hidden_records_are_not_set_aside, lagging, 1, "are deleted with undeleted records"),
+        (the_front_is_always_written_first, emptied, 2, "undeleted records count as deleted"),
     ],
 )
-def test_a_fault_that_is_put_back_is_found(fault, beginnings, disturbances, message):
-    catches(fault, beginnings, disturbances, message)
+def test_a_fault_that_is_put_back_is_found(monkeypatch, fault, beginnings, disturbances, message):
+    fault(monkeypatch)
+    with pytest.raises(Broken, match=message):
+        explore(beginnings, disturbances, is_coarse=True)
+
+
+def test_a_power_cut_shows_a_start_that_is_discarded(monkeypatch):
+    before(monkeypatch, events.Loaded, lambda _, it: it._replace(is_rewritten=it.stored.recorded > it.end))
+    with pytest.raises(Broken, match="deleted records return"):
+        explore(purged, 1)

@@ -87,7 +87,9 @@ class Replica(NamedTuple):
         if offset <= self.files[0][0]:
             return self.start_over(offset)
         after = self.take(events.Cutting(offset)).take(events.Placed(min(offset, self.start.offset)))
-        return after.shortened(offset).checkpointed()
+        files = after.shortened(offset).files
+        after_gap = segments(offset, offset) if files[-1][1] < offset else ()
+        return after._replace(files=(*files, *after_gap)).checkpointed()
 
     def start_over(self, offset):
         after = self.take(events.Cutting(offset)).take(events.Placed(offset))

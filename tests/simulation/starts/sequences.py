@@ -2,7 +2,7 @@
 
 A sequence has a bounded number of disturbances, which are orders and faults. Between them, the brokers take any
 number of their own steps in any order, so a replica that takes none is absent. All records count as committed, and no
-log is tiered or compacted; `tests/simulation/starts` covers those on whole brokers.
+log is tiered or compacted; `histories.py` covers those on whole brokers.
 
 The model has no leader epochs, and assumes that they do their job: a replica that has diverged finds the place at its
 next fetch and does not lead before, and a start in ZooKeeper does not apply to reused offsets.
@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from odradek.log.partition._start import events
 from odradek.log.partition._start.machine import Effect
-from tests.unit.log.start.replica import END, Broken, Replica, checked_step, segments
+from tests.simulation.starts.replica import END, Broken, Replica, checked_step, segments
 
 
 class Limit(Enum):
@@ -82,6 +82,17 @@ class Cluster:
         ]
 
     # ---- what brokers do by themselves
+
+    def settle(self, world, at):
+        """The replica and the leader take their steps in turn, until these change nothing."""
+        before = None
+        while world != before:
+            before = world
+            for step, place in self.own_steps:
+                if place in (0, at):
+                    world = step(world, place) or world
+            world.check()
+        return world
 
     def store(self, world, at):
         return world.put(at, it.store()) if (it := world.replicas[at]).is_due else None
@@ -248,10 +259,34 @@ _BEHIND = Replica(files=segments(0, 2))
 _PARKED = Replica(parked=segments(0, 2)).holding(segments(2))
 
 
-def running():
-    """A healthy partition; one whose first files are gone everywhere; and one whose last copy of them lags."""
-    parked, shorter = _PARKED.loaded(), _PARKED.holding(segments(4)).loaded()
-    return [World(), World((parked,) * 3), World((shorter, EMPTY, _BEHIND))]
+def healthy():
+    return [World()]
+
+
+def purged():
+    return [Cluster().delete_some(World(), 0)]
+
+
+def parked():
+    """The first files are gone on every replica."""
+    return [World((_PARKED.loaded(),) * 3)]
+
+
+def lagging():
+    """The last copy of the first records is on a follower that ends before its leader starts."""
+    return [World((_PARKED.holding(segments(4)).loaded(), EMPTY, _BEHIND))]
+
+
+def emptied():
+    """Two replicas lack their first two segments, and the third is empty and ends before them."""
+    shorter, empty = _PARKED.holding(segments(4)).loaded(), Replica().holding(segments(2, 2)).loaded()
+    return [World((shorter, shorter, empty))]
+
+
+def expired():
+    """The leader's retention has deleted the segment that its followers lack."""
+    follower = _PARKED.loaded()._replace(heard=2)
+    return [Cluster().expire(World((Replica(), follower, follower)), 0)]
 
 
 def upgraded():
@@ -274,10 +309,14 @@ def upgraded():
         yield World(replicas, deleted=max(deleted), gone=max(gone))
 
 
-def explore(beginnings, disturbances, limits=tuple(Limit)):
-    """Returns the number of states. Raises `Broken` with a sequence that has the fewest disturbances."""
+def explore(beginnings, disturbances, limits=tuple(Limit), *, is_coarse=False):
+    """Returns the number of states. Raises `Broken` with a sequence that has the fewest disturbances.
+
+    A coarse search affords more disturbances, because a broker takes either all its steps between two, or none.
+    """
     checked_step.cache_clear()
     cluster, origins, waiting = Cluster(limits), {}, deque()
+    own_steps = [(cluster.settle, at) for at in range(3)] if is_coarse else cluster.own_steps
 
     def visit(before, steps):
         for step, at in steps:
@@ -291,7 +330,7 @@ def explore(beginnings, disturbances, limits=tuple(Limit)):
 
     def settle():
         while waiting:
-            visit(world := waiting.popleft(), cluster.own_steps)
+            visit(world := waiting.popleft(), own_steps)
             yield world
 
     for world in beginnings():
