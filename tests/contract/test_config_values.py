@@ -246,9 +246,10 @@ def test_configs_that_no_topic_has(cluster: Cluster, topic: str, values: dict[st
     ],
 )
 def test_values_that_a_topic_takes(cluster: Cluster, name: str, value: str) -> None:
-    """A log obeys them, too: the topic gets a leader."""
+    """A log obeys them, too: the topic gets a leader, which takes a record."""
     made = cluster.create_topic(configs={name: value})
-    wire.produce(cluster.brokers[0], made, wire.batch([b"x"]))
+    result = wire.produce(cluster.brokers[0], made, wire.batch([b"x"]))
+    assert (result.error_code, result.base_offset) == (ErrorCode.NONE, 0)
 
 
 BROKER_FAULTS = {
