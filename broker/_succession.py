@@ -2,6 +2,10 @@
 
 There are two proofs of death: the supervisor has reaped the process, or the next process can read its `LifeNote`.
 Without one, and after any error, the session expires by itself. The controller cannot tell the difference.
+
+A note also says when its session was last in use. If that is so long ago that the session may have expired, ZooKeeper
+may have it from a backup, and the other brokers may have later records. Such a session is left to expire together
+with theirs, so that no broker gets a head start.
 """
 
 from __future__ import annotations
@@ -10,17 +14,19 @@ import logging
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import astuple, dataclass, field, replace
-from functools import partial
 from typing import Any
 
 from odradek.broker.registration import RETRY_MS, StoppedAtStartError
 from odradek.controller.zk import paths
+from odradek.controller.zk._machines import processes_beside
+from odradek.controller.zk._registrations import REGISTRATIONS
+from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import Exists, Sync
 from odradek.controller.zk.session import SessionHandler
 from odradek.log._directory.life_note import LifeNote, boot_id
 from odradek.timer.clock import Clock, pause
-from odradek.timer.executor import ThreadExecutor
+from odradek.timer.worker import Worker
 
 logger = logging.getLogger("broker.registration")
 
@@ -28,6 +34,9 @@ CRASH_LOOP_MS = 60_000
 END_MS = 3_000
 """The servers have this long to accept the dead process's session."""
 _RELEASE_MS = 1_000
+_RENEW_MS = 1_000
+_SURELY_OPEN = 2 / 3
+"""A client pings after a third of the session timeout, so its session outlives it by at least the rest."""
 
 
 @dataclass(frozen=True, order=True)
@@ -48,11 +57,13 @@ class Life:
     session_id: int
     password: str = field(repr=False)
     last_crash: Crash | None
+    connected_ms: int
+    """At this time of the monotonic clock, the process still used the session."""
 
     @classmethod
     def parse(cls, content: Any) -> Life:
-        broker_id, session_id, password, crash = content
-        return cls(broker_id, session_id, password, crash and Crash(int(crash[0]), crash[1], crash[2]))
+        broker_id, session_id, password, crash, connected_ms = content
+        return cls(broker_id, session_id, password, crash and Crash(int(crash[0]), crash[1], crash[2]), connected_ms)
 
     def crash(self, now_ms: int) -> Crash:
         """Returns the crash that has ended this life. It counts once, however many notice it."""
@@ -72,16 +83,33 @@ def end_session(dead: Life, own: KazooSession) -> bool:
     return not dead.is_registered(own)
 
 
+def _has_other_machines(zk: ZkClient, broker_id: int) -> bool:
+    known = {*zk.children(paths.BROKER_IDS, watch=False), *zk.children(REGISTRATIONS, watch=False)}
+    return not known <= set(map(str, processes_beside(zk, broker_id)))
+
+
+def _create_note(log_dirs: Iterable[str]) -> LifeNote | None:
+    for directory in log_dirs if boot_id() else ():
+        try:
+            return LifeNote.create(directory)
+        except OSError as error:
+            logger.warning("cannot store the ZooKeeper session in %s: %s", directory, error)
+    return None
+
+
 class Succession:
     """A starting broker calls `end_previous`, `record` and `hold_back` in this order, and then registers."""
 
     def __init__(self, clock: Clock, must_stop: Callable[[], bool]) -> None:
         self._clock = clock
         self._must_stop = must_stop
-        self._note: LifeNote | None = None
-        self._writer = ThreadExecutor("session-note")  # a disk that hangs must not delay a new session or a stop
+        self._writer: Worker | None = None
+        """It owns the note once it runs, because a disk that hangs must not delay a new session or a stop."""
         self._last_crash: Crash | None = None
+        self._has_warned = False
+        # Both are lock-free: each is set once, before the writer is woken.
         self._has_failed = False
+        self._is_closed = False
         self.life: Life | None = None
         """It is lock-free, because it is replaced as a whole."""
 
@@ -111,35 +139,46 @@ class Succession:
         self._last_crash = replace(dead, last_crash=self._last_crash).crash(self._clock.monotonic_ms())
         with suppress(OSError):  # this process may die too before it has a note of its own
             note.write(astuple(replace(dead, last_crash=self._last_crash)))
-        if end_session(dead, session):
+        is_recent = 0 <= self._clock.monotonic_ms() - dead.connected_ms < session.timeout_ms * _SURELY_OPEN
+        if not is_recent and _has_other_machines(ZkClient(session), dead.broker_id):
+            logger.info("the previous process's ZooKeeper session is old and may be from a backup, so it will expire")
+        elif end_session(dead, session):
             logger.info("the previous process has died; ended its ZooKeeper session %#x", dead.session_id)
 
     def record(self, session: KazooSession, broker_id: int, log_dirs: Iterable[str]) -> None:
         """Notes this session and every later one in the first of these locked directories that allows it."""
 
-        def new_life() -> Life:
+        def begin_life() -> None:
             session_id, password = session.credentials
-            self.life = Life(broker_id, session_id, password.hex(), self._last_crash)
-            return self.life
+            self.life = Life(broker_id, session_id, password.hex(), self._last_crash, self._clock.monotonic_ms())
 
-        def renew() -> None:
-            self._writer.submit(partial(self._write, new_life()))
+        session.register_session_handler(SessionHandler("succession", after_new_session=begin_life))
+        begin_life()
+        if (note := _create_note(log_dirs)) is not None:
+            self._write(note)
+            writer = self._writer = Worker("session-note", lambda: self._keep(note, session, writer), self._clock)
+            writer.start()
 
-        for directory in log_dirs if boot_id() else ():
-            try:
-                self._note = LifeNote.create(directory)
-                break
-            except OSError as error:
-                logger.warning("cannot store the ZooKeeper session in %s: %s", directory, error)
-        session.register_session_handler(SessionHandler("succession", after_new_session=renew))
-        self._write(new_life())
+    def _keep(self, note: LifeNote, session: KazooSession, writer: Worker) -> float:
+        if self._is_closed:
+            writer.request_stop()
+            if self._has_failed:
+                self._write(note)
+            with suppress(OSError):
+                (note.close if self._has_failed else note.remove)()
+        elif session.is_connected:
+            self._write(note)
+        return _RENEW_MS
 
-    def _write(self, life: Life) -> None:
+    def _write(self, note: LifeNote) -> None:
+        assert self.life is not None
+        life = replace(self.life, last_crash=self._last_crash, connected_ms=self._clock.monotonic_ms())
         try:
-            if self._note is not None:
-                self._note.write(astuple(life))
+            note.write(astuple(life))
         except OSError as error:
-            logger.warning("cannot store the ZooKeeper session, so a crash may cost its timeout: %s", error)
+            if not self._has_warned:
+                logger.warning("cannot store the ZooKeeper session, so a crash may cost its timeout: %s", error)
+            self._has_warned = True
 
     def hold_back(self, session: KazooSession) -> None:
         """Waits after a repeated crash as if the session had to expire, so that the broker rejoins no more often.
@@ -161,16 +200,10 @@ class Succession:
         """A start that fails after the registration disturbs the cluster too, so the next process learns of it."""
         if self.life is not None:
             self._last_crash, self._has_failed = self.life.crash(self._clock.monotonic_ms()), True
-            self._writer.submit(partial(self._write, replace(self.life, last_crash=self._last_crash)))
 
     def close(self) -> None:
         """Releases the note. Call it only after this process has given up its session for good."""
-        if self._note is not None:
-            self._writer.submit(self._release)
-        self._writer.shutdown(_RELEASE_MS)
-
-    def _release(self) -> None:
-        note, self._note = self._note, None
-        if note is not None:
-            with suppress(OSError):
-                (note.close if self._has_failed else note.remove)()
+        self._is_closed = True
+        if self._writer is not None:
+            self._writer.wake()
+            self._writer.join(_RELEASE_MS)

@@ -3,6 +3,7 @@
 from odradek.broker import server
 from tests.simulation.real.brokers import CRASH_LOOP_MS, SESSION_MS
 from tests.simulation.real.lost_data import script
+from tests.simulation.real.sessions import ZOOKEEPER
 
 
 def _restart(site, *numbers):
@@ -18,6 +19,7 @@ def _restart(site, *numbers):
 @script
 def all_brokers_restart_at_once(site):
     site.begin()
+    site.cluster.runtime.run_for(SESSION_MS)  # the notes must have been renewed
     assert _restart(site, 1, 2, 3, 4) < SESSION_MS / 2
     site.settle(1, 2, 3)
     site.produce(4)
@@ -58,26 +60,50 @@ def a_start_that_keeps_failing_after_the_registration_is_a_crash_loop(site):
     assert failed_ms[1] - failed_ms[0] < SESSION_MS <= failed_ms[2] - failed_ms[1]
 
 
-def _restore_without_the_mark(site, first, others):
+def _restore_without_the_mark(site, first, how="killed", **config):
     """In the backup, broker 1 leads and all sessions are open. It lacks the later records."""
-    site.begin(4, min_insync_replicas=1)
+    site.begin(4, **config)
     cluster, backup = site.cluster, site.cluster.zookeeper.copy()
-    site.kill(1)
+    if how == "cut off":
+        cluster.cut("broker-1", ZOOKEEPER)
+    elif how == "reaped":
+        site.kill(1)
+    else:
+        cluster.brokers[1].kill()
     site.wait(lambda: site.state.leader == 2)
     site.produce(4)
-    site.kill(2, 3, 4)
-    cluster.zookeeper = backup
-    site.start(*first)
+    site.kill(*(number for number, each in cluster.brokers.items() if each.up))
+    cluster.heal()
+    cluster.zookeeper, revived = backup, backup.session_ids
+    cluster.runtime.after(SESSION_MS, lambda: [backup.expire(each) for each in revived])
+    for number in first:
+        cluster.brokers[number].start()
     cluster.runtime.run_for(SESSION_MS / 2)
-    site.start(*others)
+    assert cluster.brokers[1].serving == (how == "reaped")  # only then is its crash recent
+    for number in sorted(cluster.brokers.keys() - first):
+        cluster.brokers[number].start()
+    cluster.runtime.run_for(SESSION_MS / 2)
+    site.wait(lambda: site.state.leader > 0 and cluster.brokers[site.state.leader].serving)
+    site.produce(2)
+    site.wait(lambda: all(each.serving for each in cluster.brokers.values()))
     site.check_whole(1, 2, 3)
 
 
 @script
+def a_stale_broker_gets_no_head_start_in_a_restored_zookeeper(site):
+    _restore_without_the_mark(site, (1, 4), unclean_leader_election_enable="true")
+
+
+@script
+def a_broker_that_was_cut_off_gets_no_head_start_in_a_restored_zookeeper(site):
+    _restore_without_the_mark(site, (1, 4), "cut off", unclean_leader_election_enable="true")
+
+
+@script
 def a_stale_broker_ends_its_session_in_a_restored_zookeeper_first(site):
-    _restore_without_the_mark(site, (1, 4), (2, 3))
+    _restore_without_the_mark(site, (1, 4), "reaped", min_insync_replicas=1)
 
 
 @script
 def a_newer_broker_ends_its_session_in_a_restored_zookeeper_first(site):
-    _restore_without_the_mark(site, (2, 4), (1, 3))
+    _restore_without_the_mark(site, (2, 4), min_insync_replicas=1)

@@ -11,11 +11,12 @@ import pytest
 
 from odradek.broker._succession import CRASH_LOOP_MS, Life, Succession
 from odradek.broker.registration import StoppedAtStartError
+from odradek.controller.zk._machines import write_machine
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import Create
 from odradek.log._directory import life_note
-from odradek.log._directory.life_note import NOTE_FILE
+from odradek.log._directory.life_note import NOTE_FILE, LifeNote
 from tests.support.cluster import CLOCK
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
@@ -46,8 +47,8 @@ class Process:
     def die(self):
         """The lock is released, and the client never connects again."""
         self.session._handle._threads.lost = True
-        self.succession._note.close()
-        self.succession._note = None
+        self.succession._has_failed = True  # the note stays
+        self.succession.close()
 
     def close(self):
         self.session.close()
@@ -110,6 +111,26 @@ def test_a_damaged_note_proves_nothing(start, data, spoil):
     assert old.life.is_registered(start().session)
 
 
+@pytest.mark.parametrize(
+    ("age_ms", "other", "is_ended"),
+    [
+        (0, "ids/1", True),
+        (12_000, "ids/1", False),
+        (12_000, "registrations/1", False),
+        (-60_000, "ids/1", False),
+        (10**7, "ids/1001", True),
+    ],
+)
+def test_an_old_session_is_ended_only_if_no_other_machine_can_have_later_records(start, data, age_ms, other, is_ended):
+    old = start().register()
+    write_machine(zk := ZkClient(old.session), {0: 0, 1: 1001})
+    zk.create_recursive(f"/brokers/{other}", b"")
+    old.die()
+    with closing(LifeNote(str(data))) as note:
+        note.write([*note.read()[:-1], CLOCK.monotonic_ms() - age_ms])
+    assert old.life.is_registered(start().session) is not is_ended
+
+
 def test_a_broker_that_has_taken_the_id_keeps_it(start, tmp_path):
     old = start().register()
     old.die()
@@ -161,6 +182,6 @@ def test_the_delay_is_the_timeout_that_the_server_grants(chroot):
 
 
 def test_a_crash_counts_once_and_for_a_minute():
-    first = Life(0, 1, "", None).crash(0)
-    assert Life(0, 1, "", first).crash(5) == first
-    assert [Life(0, 2, "", first).crash(CRASH_LOOP_MS + late).is_repeated for late in (-1, 0)] == [True, False]
+    first = Life(0, 1, "", None, 0).crash(0)
+    assert Life(0, 1, "", first, 0).crash(5) == first
+    assert [Life(0, 2, "", first, 0).crash(CRASH_LOOP_MS + late).is_repeated for late in (-1, 0)] == [True, False]
