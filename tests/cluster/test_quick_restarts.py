@@ -14,13 +14,15 @@ from odradek.dev.processes import free_ports
 from odradek.log._directory.life_note import NOTE_FILE
 from tests.cluster.test_processes import Load, create, healthy
 from tests.support import wire
-from tests.support.cluster import HOST, WITHOUT_KAFKA4, Broker, Cluster
+from tests.support.cluster import HOST, ROOT, WITHOUT_KAFKA4, Broker, Cluster
 from tests.support.container import Container
 from tests.support.crashes import ENDED, LONG_SESSION, WAITS, restart_quickly, session_of
 from tests.support.disks import FailingDisk
 from tests.support.machines import Machine
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
+from tests.support.release_data import read
+from tests.support.releases import RELEASES, run_from, source_of
 
 pytestmark = linux_only("the boot id")
 HELD_BACK = "has crashed twice within a minute"
@@ -91,15 +93,34 @@ def test_a_restarted_container(tmp_path, processes):
         container.kill()
 
 
-def test_kafka_opens_a_directory_with_a_note(make_cluster):
+@pytest.mark.parametrize("other", ["kafka", *RELEASES])
+def test_kafka_and_earlier_releases_open_a_directory_with_a_note(make_cluster, tmp_path, other):
     cluster = make_cluster(["odradek"], settings={**WITHOUT_KAFKA4, "zookeeper.session.timeout.ms": "6000"})
-    (broker,), topic = cluster.brokers, cluster.create_topic()
-    wire.produce(broker, topic, wire.batch([b"first"]))
+    (broker,), topic, written = cluster.brokers, cluster.create_topic(), []
+
+    def write_and_read_all():
+        written.append(b"%d" % len(written))
+        eventually(lambda: not wire.produce(broker, topic, wire.batch(written[-1:])).error_code)
+        assert [value for _, _, value in read(cluster.bootstrap, topic)] == written
+
+    write_and_read_all()
     broker.kill()
-    assert (broker.data / NOTE_FILE).exists()
-    broker.kind = "kafka"
+    note = (broker.data / NOTE_FILE).read_bytes()
+    if other == "kafka":
+        broker.kind = other
+    else:
+        run_from(broker, source_of(other, tmp_path / "source"))
+    eventually(lambda: session_of(cluster.zookeeper, 0) is None)
     cluster.start()
-    eventually(lambda: wire.produce(broker, topic, wire.batch([b"second"])).base_offset == 1)
+    write_and_read_all()
+    broker.stop()
+    assert (broker.data / NOTE_FILE).read_bytes() == note
+
+    broker.kind = "odradek"
+    run_from(broker, ROOT)
+    cluster.start()
+    write_and_read_all()
+    assert ENDED not in broker.log_file.read_text()
 
 
 @contextmanager
