@@ -1,12 +1,18 @@
-"""The API versions that a cluster serves without the `kafka4` feature, for tests that compare with Apache Kafka 3.9."""
+"""Tests take their API versions from the table of APIs, so that a new version cannot escape them."""
 
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API, ApiKey
 
 
+def versions_of(message, first=0):
+    """Return the versions of a message's API, from `first` to the newest."""
+    spec = API[message.API_KEY]
+    return range(max(first, spec.min_version), spec.max_version + 1)
+
+
 def versions_without_kafka4(key):
-    """Empty for an API that only Kafka 4 has."""
+    """Return the versions to compare with Apache Kafka 3.9. An API that only Kafka 4 has gives none."""
     if key >= ApiKey.DESCRIBE_TOPIC_PARTITIONS:
         return range(0)
     import_handlers()

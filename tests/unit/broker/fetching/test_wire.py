@@ -33,6 +33,7 @@ from odradek.network.protocol.messages.fetch import (
     ReplicaState,
 )
 from tests import sized
+from tests.support.versions import versions_of
 
 NAMES = {bytes([number]) * 16: name for number, name in enumerate(("a", "é", "b" * 126, "c" * 127, ""), 1)}
 BEFORE = b"header"
@@ -79,7 +80,7 @@ def by_codec(frame, version):
     return fields(of_message(FetchRequest.decode_from(frame, len(BEFORE), version)[0], version, NAMES))
 
 
-@pytest.mark.parametrize("version", range(FIRST_PARSED_VERSION, 19))
+@pytest.mark.parametrize("version", versions_of(FetchRequest, FIRST_PARSED_VERSION))
 def test_what_is_parsed_is_what_the_codec_decodes(version):
     """Also of damaged frames: the codec must not raise for one that is parsed."""
     random, parsed_despite_damage, left_to_codec = Random(version), 0, 0
@@ -105,7 +106,7 @@ def test_rare_tagged_fields_are_left_to_the_codec():
         assert parse(request.encode(17), 0, 17, NAMES) is None
 
 
-@pytest.mark.parametrize("version", range(7, 19))
+@pytest.mark.parametrize("version", versions_of(FetchRequest, 7))
 def test_the_position_of_the_session(version):
     body = FetchRequest(session_id=0x01020304, session_epoch=0x05060708).encode(version)
     assert body.index(bytes(range(1, 9))) == session_position(version)
@@ -129,7 +130,7 @@ def a_result(random, version, file):
     )  # fmt: skip
 
 
-@pytest.mark.parametrize("version", range(FIRST_ENCODED_VERSION, 19))
+@pytest.mark.parametrize("version", versions_of(FetchRequest, FIRST_ENCODED_VERSION))
 def test_what_is_encoded_is_what_the_codec_encodes(version, file):
     random = Random(version)
     for _ in range(sized.count(40)):

@@ -14,8 +14,9 @@ from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.network.protocol.primitives import encode_unsigned_varint
 from tests.support.messages import structs
+from tests.support.versions import versions_of
 
-VERSIONS = range(14)
+VERSIONS = versions_of(ProduceRequest)
 
 
 def produce(topics: int, partitions: int) -> ProduceRequest:
@@ -45,7 +46,7 @@ def test_it_is_the_number_of_topics_and_partitions(drawn: tuple[ProduceRequest, 
     assert has_more_than(bound, memoryview(request.encode(version)), version) is (things(request) > bound)
 
 
-@pytest.mark.parametrize("version", [2, 8, 9, 11, 13])
+@pytest.mark.parametrize("version", [2, 8, 9, 11, VERSIONS[-1]])
 @pytest.mark.parametrize(("topics", "partitions"), [(1, 30_000), (30_000, 1), (30_000, 0)])
 def test_no_more_than_the_bound_is_looked_at(
     version: int, topics: int, partitions: int, monkeypatch: pytest.MonkeyPatch

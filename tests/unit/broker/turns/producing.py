@@ -10,6 +10,7 @@ from odradek.network.protocol.messages.create_topics import CreatableTopic, Crea
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.support.batches import build_batch
 from tests.support.polling import eventually
+from tests.support.versions import versions_of
 
 T0 = 1_700_000_000_000
 TOPICS = {
@@ -24,7 +25,7 @@ TOPICS = {
     "secret": {},
 }
 UNKNOWN_ID = b"?" * 16
-VERSIONS = (0, 2, 3, 5, 6, 7, 7, 8, 9, 9, 11, 11, 12, 13, 13)
+VERSIONS = (*versions_of(ProduceRequest), *versions_of(ProduceRequest, 7))
 
 
 def create_topic(broker, name, partitions=1, configs=None):
@@ -61,9 +62,9 @@ class Producer:
         self._random, self._number, self._partitions = random, number, partitions
         self._sequences, self._last = {}, {}
 
-    def request(self, ids):
+    def request(self, ids, version=None):
         random = self._random
-        version = random.choice(VERSIONS)
+        version = random.choice(VERSIONS) if version is None else version
         topics = []
         for _ in range(random.choice((0, *[1] * 8, 2, 2, 4))):
             name = random.choice([*TOPICS] * 3 + ["unknown", "__consumer_offsets", "é"])

@@ -26,6 +26,7 @@ from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.support.polling import eventually
+from tests.support.versions import versions_of
 from tests.support.wire import fresh_name
 from tests.unit.broker.turns.driven import driven_broker
 from tests.unit.broker.turns.test_same_commits import SETTINGS, request_of, simple_commit, stored
@@ -96,7 +97,7 @@ def consumer(broker, monkeypatch):
 
 
 def test_any_change_of_the_request_is_stored(consumer):
-    for version in range(2, 11):
+    for version in versions_of(consumer.message, 2):
         consumer.settle(version)
         assert consumer.is_stored
     for field, value in (("committed_leader_epoch", 7), ("committed_metadata", "a"), ("committed_metadata", "b")):

@@ -34,6 +34,7 @@ from odradek.network.server.request import Request
 from tests import sized
 from tests.support.kafka4 import KAFKA4
 from tests.support.polling import eventually
+from tests.support.versions import versions_of
 from tests.unit.broker.turns.driven import driven_broker
 
 SETTINGS = {
@@ -118,7 +119,7 @@ def a_topic(random, ids, version):
 
 
 def a_commit(random, group, ids, epoch, version=None):
-    version = version or random.choice((*range(11), 7, 8, 9, 9, 9, 10, 10))
+    version = version or random.choice((*versions_of(OffsetCommitRequest), 7, 8, 9, 9, 9, 10, 10))
     members = [(MEMBER, epoch), (MEMBER, epoch), (MEMBER, epoch + 1)] if group == "shared-joined" else [("", -1)] * 9
     member, generation = random.choice((*members, ("stranger", 3)))
     message = OffsetCommitRequest(
@@ -277,7 +278,7 @@ def is_parsed_as_by_the_codec(header, frame):
     return parsed[3] is not None
 
 
-@pytest.mark.parametrize("version", range(2, 11))
+@pytest.mark.parametrize("version", versions_of(OffsetCommitRequest, 2))
 def test_the_parser_and_its_response_equal_the_codec(version):
     random, header = Random(version), RequestHeader(OffsetCommitRequest.API_KEY, version, 1, "c")
     for count, metadata in ((1, None), (3, ""), (3, "é"), (126, ""), (127, ""), (300, "note")):

@@ -24,6 +24,7 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
 )
 from tests.support.kafka4 import KAFKA4
+from tests.support.versions import versions_of
 from tests.support.wire import batch, produce_request
 from tests.unit.broker.turns.driven import driven_broker
 
@@ -103,7 +104,7 @@ class Fetcher:
 
     def restart(self):
         random, topics = self.random, self.topics
-        self.version = random.choice((*range(19), 11, 12, 13, 15, 16, 17, 18))
+        self.version = random.choice((*versions_of(FetchRequest), 11, 12, 13, 15, 16, 17, 18))
         self.session_id, self.epoch = 0, random.choice((0, 0, 0, -1)) if self.version >= 7 else -1
         self.isolation = random.randrange(2)
         names = [topics.replicated] * 6 * (self.replica_id >= 0) + [*topics.names] * 2 + ["unknown"]

@@ -15,8 +15,10 @@ from tests import sized
 from tests.support.kafka4 import KAFKA4
 from tests.support.native_walk import compiled
 from tests.support.polling import eventually
+from tests.support.versions import versions_of
+from tests.support.wire import produce_request
 from tests.unit.broker.turns.driven import driven_broker
-from tests.unit.broker.turns.producing import TOPICS, Producer, allow_writes, create_topic
+from tests.unit.broker.turns.producing import TOPICS, VERSIONS, Producer, allow_writes, create_topic
 from tests.unit.broker.turns.test_same_responses import topic_ids, translated
 
 CLIENTS, OWN_PARTITIONS = 4, 3
@@ -126,12 +128,18 @@ def test_generated_requests(brokers, seed):
     assert len(errors) >= 8
 
 
+@pytest.mark.parametrize("version", versions_of(ProduceRequest, wire.FIRST_VERSION))
+def test_the_parser_takes_a_plain_request_without_the_codec(version, split):
+    assert wire.parse(bytes(produce_request("t", b"records").encode(version)), 0, version, 2) is not None
+    assert version in wire.SUCCESS_LAYOUTS
+
+
 @pytest.mark.parametrize("seed", sized.seeds(4))
 def test_the_parser_reads_what_the_codec_reads_or_leaves_it_to_the_codec(seed, split):
     random = Random(seed)
     producer, parsed_count = Producer(random, 0, list(range(random.choice((3, 130))))), 0
-    for _ in range(60):
-        message, version = producer.request({name: random.randbytes(16) for name in TOPICS})
+    for version in VERSIONS * 3:
+        message, _ = producer.request({name: random.randbytes(16) for name in TOPICS}, version)
         intact = bytes(message.encode(version))
         for attempt in range(25):
             body = bytearray(intact)

@@ -16,6 +16,7 @@ from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests import sized
 from tests.support.kafka4 import KAFKA4
+from tests.support.versions import versions_of
 from tests.support.wire import batch, produce_request
 from tests.unit.broker.turns.driven import driven_broker
 
@@ -67,13 +68,11 @@ def produce(ids, random, number):
 
     topics = [topic() for _ in range(random.choice((1, 1, 1, 1, 2)))]
     acks = random.choice((1, 1, -1, -1, 2))
-    return ProduceRequest(acks=acks, timeout_ms=1000, topic_data=topics), random.choice(
-        (3, 5, 7, 7, 8, 9, 11, 12, 13, 13)
-    )
+    return ProduceRequest(acks=acks, timeout_ms=1000, topic_data=topics), random.choice(versions_of(ProduceRequest, 3))
 
 
 def commit(ids, random, number):
-    version = random.choice((2, 5, 7, 7, 8, 9, 9, 10, 10, 10))
+    version = random.choice((*versions_of(OffsetCommitRequest, 2), *versions_of(OffsetCommitRequest, 7)))
     partitions = [
         OffsetCommitRequestPartition(
             partition_index=index, committed_offset=random.randrange(1 << 40),
@@ -96,7 +95,7 @@ def fetch(ids, random, number):
     )  # fmt: skip
     name = random.choice((*TOPICS, "unknown"))
     topics = [FetchTopic(topic=name, topic_id=ids.get(name, UNKNOWN_ID), partitions=[partition])]
-    version = random.choice((10, 11, 12, 17, 18))
+    version = random.choice(versions_of(FetchRequest, 10))
     return FetchRequest(min_bytes=1, isolation_level=random.randrange(2), topics=topics), version
 
 
@@ -149,7 +148,7 @@ def test_produce_and_fetch(brokers, seed):
     assert brokers[0].partition("a", 0).log.log_end_offset > 0
 
 
-@pytest.mark.parametrize("version", [11, 12, 13])
+@pytest.mark.parametrize("version", versions_of(ProduceRequest, 11))
 def test_a_repeated_produce_is_not_decoded(brokers, version, monkeypatch):
     broker = brokers[0]
     request = produce_request("a", batch([b"x"]))

@@ -17,6 +17,7 @@ from odradek.network.protocol.message import COPY_BELOW
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchResponse, PartitionData
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.network.protocol.primitives import as_buffer
+from tests.support.versions import versions_of
 
 
 class Range:
@@ -45,7 +46,7 @@ def flat(parts: list[Any]) -> bytes:
     return b"".join(part.read() if isinstance(part, Range) else bytes(part) for part in parts)
 
 
-@pytest.mark.parametrize("version", range(18))
+@pytest.mark.parametrize("version", versions_of(FetchResponse))
 def test_file_ranges_stay_what_they_are(version: int) -> None:
     ranges = [Range(b"a" * 10), Range(b"b" * 100_000), Range(b"")]
     message = response(*ranges)
