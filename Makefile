@@ -52,9 +52,14 @@ PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest -p 
 PYTEST := $(BIN)/python -m pytest $(PLUGINS) -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 # Generated tests draw this much, unless the caller has chosen a size; see tests/sized.py.
 size = ODRADEK_TEST_SIZE=$(or $(ODRADEK_TEST_SIZE),$(1))
-# Runs two commands side by side, then an optional third, and fails if one of the two does.
-beside = $(1) & $(2); status=$$?; wait $$! || status=1; $(if $(3),$(3);) exit $$status
-beside_mypy = $(call beside,$(BIN)/mypy >$(VENV)/mypy.log 2>&1,$(1),cat $(VENV)/mypy.log)
+# Runs two commands side by side, and fails if one of them does.
+beside = $(1) & $(2); status=$$?; wait $$! || status=1; exit $$status
+# Runs tests beside mypy, whose output appears only if it fails. The last line has the result of both.
+beside_mypy = @failed=; $(BIN)/mypy >$(VENV)/mypy.log 2>&1 & $(1) || failed=pytest; \
+	wait $$! || { cat $(VENV)/mypy.log; failed="mypy$${failed:+ and $$failed}"; }; \
+	if [ "$$failed" ]; then echo "FAILED: $$failed"; exit 1; else echo "PASSED: ruff, mypy and pytest"; fi
+# Prints the slowest tests, and each suite's minutes beside its budget.
+TIMES := --durations=15
 SINCE ?= HEAD
 UNIT_TESTS = $(call size,small) $(PYTEST) --tier default tests/unit
 FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*.py) tests/unit/log/test_partition_log.py
@@ -142,17 +147,14 @@ docs: $(VENV)/.test
 
 test: $(VENV)/.compiled lint
 	$(if $(filter-out system,$(WITH)),$(error WITH is empty or system; `make test-long` runs the long tier))
-	$(call beside_mypy,$(call size,$(if $(WITH),medium,small)) $(PYTEST) --tier default $(WITH:%=--tier %) tests)
-	@echo
-	@echo "Left out, and how to run it (.ci/install lists the system packages that these need):"
-	@$(if $(WITH),,echo "  make test-system    the rest of CI: the wheel, an upgrade, a mixed cluster, the browser, a table, a fault campaign")
-	@echo "  make test-long      all other tests, suite by suite; docs/development/testing.md lists the suites"
+	@echo "This run leaves out $(if $(WITH),,'make test-system' and )'make test-long'; see docs/development/testing.md."
+	$(call beside_mypy,$(call size,$(if $(WITH),medium,small)) $(PYTEST) --tier default $(if $(WITH),--tier system $(TIMES)) tests)
 
 test-changed: $(VENV)/.compiled lint
 	$(call beside_mypy,$(call size,small) $(BIN)/python -m tests.changed '$(SINCE)' -- $(PYTEST))
 
 test-system: $(VENV)/.compiled
-	$(call size,medium) $(PYTEST) --tier system tests
+	$(call size,medium) $(PYTEST) --tier system $(TIMES) tests
 
 # Without the C module, the Python fallback reads and appends records.
 test-fallback: $(VENV)/.compiled

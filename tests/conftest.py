@@ -63,7 +63,8 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "contract: runs on Odradek and on Apache Kafka")
     config.addinivalue_line("markers", "on_kafka: a contract test run on Apache Kafka alone, which checks the test")
     config.addinivalue_line("markers", "without_kafka4: its clusters lack the feature, as those of Apache Kafka 3.9 do")
-    config.pluginmanager.register(Minutes())
+    if config.getoption("durations") is not None:
+        config.pluginmanager.register(Minutes())
     # An assertion that fails in a thread would otherwise be only a warning.
     config.addinivalue_line("filterwarnings", "error::pytest.PytestUnhandledThreadExceptionWarning")
     scratch = tempfile.TemporaryDirectory(prefix="odradek-java-")

@@ -55,7 +55,7 @@ def passes(suite, workers):
         click.echo(f"the suite {suite} has no test files", err=True)
         return False
     command = [sys.executable, "-m", "pytest", "-n", str(workers), "--dist", "loadfile", "--no-loadscope-reorder"]
-    return subprocess.call([*command, *arguments], cwd=ROOT, env={**os.environ, **variables}) == 0
+    return subprocess.call([*command, "--durations=15", *arguments], cwd=ROOT, env={**os.environ, **variables}) == 0
 
 
 @click.command(help=__doc__)

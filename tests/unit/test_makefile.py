@@ -26,29 +26,39 @@ def test_the_command_exists(target: str) -> None:
     assert "Nothing to be done" not in done.stdout
 
 
-def make_with_stubs(venv: Path, target: str, failing: str) -> int:
-    """The exit code of a target whose programs do nothing, and fail if their command line contains `failing`."""
+def make_with_stubs(venv: Path, target: str, *failing: str) -> tuple[int, list[str]]:
+    """Return a target's exit code and output. Its programs fail if their command line contains one of `failing`."""
     (venv / "bin").mkdir()
     for name in ("python", "mypy", "ruff"):
+        cases = "".join(f'*"{each}"*) echo errors of {name}; exit 1;; ' for each in failing)
         stub = venv / "bin" / name
-        stub.write_text(f'#!/bin/sh\ncase "{name} $*" in *"{failing}"*) exit 1;; esac\n')
+        stub.write_text(f'#!/bin/sh\ncase "{name} $*" in {cases}*) echo success of {name};; esac\n')
         stub.chmod(0o755)
-    command = ["make", target, f"VENV={venv}", "KERBEROS=yes", "WITH="]
-    return subprocess.run(command, cwd=ROOT, capture_output=True, check=False).returncode
+    command = ["make", "--no-print-directory", target, f"VENV={venv}", "KERBEROS=yes", "WITH="]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    return done.returncode, done.stdout.splitlines()
 
 
 @pytest.mark.parametrize("target", ["test", "check", "test-changed"])
-@pytest.mark.parametrize("failing", ["mypy", "ruff check", "ruff format", "--dist loadfile"])
-def test_a_failed_check_fails_the_command(tmp_path: Path, target: str, failing: str) -> None:
-    assert make_with_stubs(tmp_path, target, failing) != 0
+@pytest.mark.parametrize(
+    ("failing", "ending"),
+    [
+        ([], ["success of python", "PASSED: ruff, mypy and pytest"]),
+        (["ruff check"], ["errors of ruff"]),
+        (["ruff format"], ["errors of ruff"]),
+        (["mypy"], ["errors of mypy", "FAILED: mypy"]),
+        (["--dist loadfile"], ["errors of python", "FAILED: pytest"]),
+        (["mypy", "--dist loadfile"], ["errors of python", "errors of mypy", "FAILED: mypy and pytest"]),
+    ],
+)
+def test_the_command_ends_with_its_result(tmp_path: Path, target: str, failing: list[str], ending: list[str]) -> None:
+    code, lines = make_with_stubs(tmp_path, target, *failing)
+    assert (code != 0, lines[-len(ending) :]) == (bool(failing), ending)
     assert (tmp_path / ".compiled").exists()
 
 
 @pytest.mark.parametrize("failing", ["wheel --no-deps", "--editable", "--find-links"])
 def test_a_failed_installation_is_not_recorded(tmp_path: Path, failing: str) -> None:
-    assert make_with_stubs(tmp_path, "test", failing) != 0
+    code, _ = make_with_stubs(tmp_path, "test", failing)
+    assert code != 0
     assert not (tmp_path / ".test").exists()
-
-
-def test_the_command_passes_if_every_step_does(tmp_path: Path) -> None:
-    assert make_with_stubs(tmp_path, "test", "no such step") == 0
