@@ -2,7 +2,7 @@
 # make bench         figures beside Apache Kafka's, about 30 minutes on a quiet machine: build/bench/index.html; FORM=--quick in two
 # make up            the same cluster in the foreground until Ctrl-C
 # make test          lint, types and the tests that need only Python, in four processes (WORKERS=4)
-# make test-changed  lint, types and the tests that cover the files changed since a commit (SINCE=HEAD)
+# make test-changed  lint, types and the tests that cover the files changed since a commit (SINCE=HEAD); names the long suites
 # make test-system   the rest of CI: the wheel, an upgrade, a mixed cluster, the browser; .ci/install has what they need
 # make test WITH=system     both in one run, as in CI
 # make test-fallback the unit tests of records and appends without the C module
@@ -38,6 +38,7 @@
 # make cluster-monitoring   the cluster in containers with Prometheus and Grafana: localhost:3000
 # make cluster-tiered       the cluster in containers with an S3 server for tiered topics: localhost:8333
 # make cluster-spark JOB='topic-report --topics orders'   a PySpark job in a container, on that cluster
+# make generate      rewrites the pages and lists that come from the code; WITH=kafka adds the table of metrics
 # make docs          the documentation as a site, in build/site
 # make clean         removes what was built, the environment too
 
@@ -65,7 +66,7 @@ UNIT_TESTS = $(call size,small) $(PYTEST) --tier default tests/unit
 FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*.py) tests/unit/log/test_partition_log.py
 SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
-.PHONY: help run up bench test test-changed test-system test-fallback test-long contract lock check lint types unit dependencies spark-versions docs $(SUITES) clean
+.PHONY: help run up bench test test-changed test-system test-fallback test-long contract lock check lint types unit dependencies spark-versions generate docs $(SUITES) clean
 .PHONY: wheelhouse cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-tiered cluster-spark cluster-down cluster-logs cluster-test
 
 help:
@@ -141,6 +142,13 @@ spark-versions: $(VENV)/.test
 
 dependencies: $(VENV)/.test
 	$(BIN)/python -m tests.dependencies $(RESOLUTIONS)
+
+# Baselines, such as the bytecode counts, do not belong here: rewriting them would accept a regression.
+generate: $(VENV)/.test
+	$(if $(filter-out kafka,$(WITH)),$(error WITH is empty or kafka))
+	$(if $(WITH),ODRADEK_WRITE_DOCS=1 ODRADEK_REQUIRE_REFERENCE=1 $(BIN)/python -m pytest $(PLUGINS) tests/contract/test_metrics.py::test_the_documentation_is_up_to_date)
+	$(BIN)/python -m tests.site.generated
+	$(BIN)/python -m tests.installation.interface
 
 docs: $(VENV)/.test
 	NO_MKDOCS_2_WARNING=1 $(BIN)/python -m mkdocs build

@@ -52,7 +52,7 @@ validation:
     absolute_links: warn
   nav:
     omitted_files: warn
-# The page index, one folder for each section. `python -m tests.site.generated` copies it to README.md and docs/README.md.
+# The page index, one folder for each section. `make generate` copies it to docs/README.md.
 nav:
   - Home: README.md
   - Getting started:

@@ -1,4 +1,7 @@
-"""Run PYTEST on the tests that cover the files changed since the commit SINCE, committed or not."""
+"""Run PYTEST on the tests that cover the files changed since the commit SINCE, committed or not.
+
+The long suites that cover those files are named, but not run.
+"""
 
 import subprocess
 import sys
@@ -6,32 +9,42 @@ import sys
 import click
 import pytest
 
-from tests import tiers
+from tests import long, tiers
 from tests.support.paths import ROOT
 
 _HOUSE = "unit/test_house.py"
 _PAGES = "site unit/broker/test_documentation.py unit/spark_jobs/test_options.py unit/test_tiers.py"
 _REQUESTS = f"{_HOUSE} unit/test_request_path.py contract"
+_NAMES = "installation/test_interface.py"
+_PROTOCOL = f"{_REQUESTS} unit/broker unit/network site"
+_CLUSTERS = "unit/test_*.py unit/dev cluster"
+_CHAOS = f"{_CLUSTERS} cluster/test_chaos*.py cluster/test_readme.py"
 COVERED_BY = {
     "": ".",
     "README.md": f"{_PAGES} cluster/test_readme.py",
     "benchmarks/": "unit/test_*.py",
     "broker/": f"{_REQUESTS} unit/broker simulation",
-    "broker/console/": f"{_HOUSE} unit/broker/console",
+    "broker/api/": f"{_PROTOCOL} simulation",
+    "broker/config/": f"{_REQUESTS} {_NAMES} unit/broker simulation",
+    "broker/console/": f"{_HOUSE} {_NAMES} unit/broker/console",
     "broker/groups/": f"{_REQUESTS} unit/broker/groups unit/broker/turns clients simulation",
     "broker/replication/": f"{_REQUESTS} unit/broker cluster simulation",
     "controller/": f"{_HOUSE} unit/controller cluster simulation",
     "docker/": "unit/container unit/test_manifests.py site",
     "docs/": _PAGES,
-    "log/": f"{_HOUSE} unit/log unit/broker/replication unit/test_request_path.py simulation",
+    "log/": f"{_REQUESTS} unit/log unit/broker/replication simulation",
     "network/": f"{_REQUESTS} unit/network",
-    "odradek/": "unit/test_*.py unit/dev cluster",
+    "network/protocol/": _PROTOCOL,
+    "odradek/": _CLUSTERS,
+    "odradek/_chaos/": _CHAOS,
     "odradek/_registry/": f"{_HOUSE} registry",
-    "odradek/cli/": f"{_HOUSE} unit/cli contract/test_*command*.py",
+    "odradek/cli/": f"{_HOUSE} {_NAMES} unit/cli contract/test_*command*.py",
     "odradek/client/": f"{_HOUSE} unit/client client",
     "odradek/container/": f"{_HOUSE} unit/container",
+    "odradek/dev/_faults/": f"{_CHAOS} cluster/test_injected_faults.py",
+    "odradek/pytest_plugin.py": _CHAOS,
     "odradek/schemas/": f"{_HOUSE} unit/schemas unit/spark_jobs",
-    "spark_jobs/": f"{_HOUSE} unit/spark_jobs spark contract/test_spark_*.py",
+    "spark_jobs/": f"{_HOUSE} {_NAMES} unit/spark_jobs spark contract/test_spark_*.py",
     "tests/golden/": ".",
     "tests/support/": ".",
     "timer/": f"{_HOUSE} unit/timer simulation",
@@ -40,6 +53,33 @@ COVERED_BY = {
 
 A helper or a data file of other tests selects the nearest folder around it that has tests.
 """
+
+LONG_SUITES = {
+    "broker/ controller/ log/ network/ spark_jobs/ timer/ odradek/schemas/": "generated",
+    "broker/ controller/ log/ timer/": "cluster simulation",
+    "broker/ network/": "contract",
+    "controller/ broker/replication/ broker/coordinator/ broker/groups/ broker/share/ broker/transactions/":
+        "mixed campaign",
+    "broker/api/ broker/requests/ broker/turns/ network/protocol/ network/client/ odradek/client/":
+        "clients differential applications",
+    "log/ network/": "bulk fallback reference faults fuzz",
+    "log/_disk.py log/_directory/ log/files/ network/server/ odradek/dev/ odradek/_processes/": "macos",
+    "broker/_tiering/ log/_remote/ odradek/cli/_remote/": "tiering",
+    "controller/zk/": "zookeeper",
+    "broker/console/": "console",
+    "odradek/": "cluster installation",
+    "odradek/cli/": "clients operations",
+    "odradek/_registry/ odradek/schemas/ odradek/cli/_schemas/": "registry",
+    "spark_jobs/ odradek/schemas/": "spark spark-tables spark-versions",
+    "docker/ odradek/container/": "container docker migration",
+    "README.md docs/ docker/monitoring/": "operations site",
+    "pyproject.toml hatch_build.py _odradek_aliases.py tests/constraints.txt": "dependencies installation",
+    "benchmarks/": "benchmarks commands",
+    "tests/campaign/ tests/differential/ tests/fuzz/ tests/peers/ tests/simulation/ tests/soak/ tests/spark/":
+        "commands",
+    "tests/contract/": "on-kafka",
+}  # fmt: skip
+"""Every row that has a start of a changed file's path applies. `make generate` copies this table into the manual."""
 
 
 def changed_files(since, root=ROOT):
@@ -82,11 +122,22 @@ def runs(names):
     return {tier: found[tier] for tier in tiers.TIERS if tier in found}
 
 
+def long_suites(names):
+    """Return the long suites that cover these files, or that the files belong to, in the order in which they run."""
+    found = {tiers.suite_of(name.removeprefix("tests/")) for name in names if name.startswith("tests/")}
+    found |= {suite for suite, (_, arguments) in long.SPECIAL.items() if set(arguments).intersection(names)}
+    for starts, suites in LONG_SUITES.items():
+        if any(name.startswith(tuple(starts.split())) for name in names):
+            found.update(suites.split())
+    return [suite for suite in long.SUITES if suite in found]
+
+
 @click.command(help=__doc__)
 @click.argument("since")
 @click.argument("command", nargs=-1, required=True, metavar="-- PYTEST...")
 def main(since, command):
-    selected, codes = runs(changed_files(since)), set()
+    names = changed_files(since)
+    selected, codes = runs(names), set()
     if not selected:
         click.echo(f"No test covers a change since {since}.")
     for tier, paths in selected.items():
@@ -94,6 +145,8 @@ def main(since, command):
             click.echo(f"These have only long tests, and are left out: {' '.join(paths)}")
         else:
             codes.add(subprocess.call([*command, "--tier", tier, *paths], cwd=ROOT))
+    if suites := long_suites(names):
+        click.echo(f"These long suites also cover the change: make test-long SUITE='{' '.join(suites)}'")
     sys.exit(not codes <= {pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED})
 
 

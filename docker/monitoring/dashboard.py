@@ -1,4 +1,4 @@
-"""The Grafana dashboard: python docker/monitoring/dashboard.py > docker/monitoring/grafana/dashboards/odradek.json
+"""This program prints the Grafana dashboard, which `make generate` stores in grafana/dashboards/odradek.json.
 
 A panel is a line here; `tests/operations/test_monitoring.py` asks a real Prometheus every query of it.
 """

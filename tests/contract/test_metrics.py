@@ -1,6 +1,6 @@
 """Metrics after the same load: Apache Kafka's by JMX, Odradek's as Prometheus scrapes them.
 
-`docs/reference/metrics.md` is made from the same two brokers; ODRADEK_WRITE_DOCS=1 writes it anew.
+`docs/reference/metrics.md` is made from the same two brokers; `make generate WITH=kafka` writes it anew.
 """
 
 from __future__ import annotations
@@ -347,7 +347,7 @@ def test_the_documentation_is_up_to_date(mbeans: list[MBean], page: str) -> None
     made = metrics_page(mbeans, page)
     if os.environ.get("ODRADEK_WRITE_DOCS") == "1":
         PAGE.write_text(made, encoding="utf-8")
-    assert PAGE.read_text(encoding="utf-8") == made
+    assert PAGE.read_text(encoding="utf-8") == made, "run `make generate WITH=kafka`"
 
 
 @pytest.mark.system

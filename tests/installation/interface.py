@@ -1,6 +1,6 @@
 """The public interface, as the code and the documentation have it now.
 
-`python -m tests.installation.interface` adds new entries to `public_interface.txt`. It never removes one.
+`make generate` adds new entries to `public_interface.txt`. It never removes one.
 """
 
 import re

@@ -18,12 +18,12 @@ def entries():
 
 
 def test_nothing_has_disappeared(entries):
-    assert {entry for entry in listed() - entries if not entry.startswith(TRIED)} == set()
+    gone = {entry for entry in listed() - entries if not entry.startswith(TRIED)}
+    assert gone == set(), "restore these names, or remove them from public_interface.txt if no release had them"
 
 
 def test_new_entries_are_listed(entries):
-    """Else: python -m tests.installation.interface"""
-    assert entries - listed() == set()
+    assert entries - listed() == set(), "run `make generate`"
 
 
 @pytest.mark.parametrize("name", sorted(listed("import ")))

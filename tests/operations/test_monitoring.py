@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -39,14 +38,6 @@ def queries() -> dict[str, str]:
         for panel in panels
         for target in panel.get("targets", ())
     }
-
-
-def test_the_dashboard_is_what_its_program_makes() -> None:
-    """Else: python docker/monitoring/dashboard.py > docker/monitoring/grafana/dashboards/odradek.json"""
-    done = subprocess.run(
-        [sys.executable, str(MONITORING / "dashboard.py")], capture_output=True, text=True, check=True, timeout=60
-    )
-    assert done.stdout == DASHBOARD.read_text(encoding="utf-8")
 
 
 class Load:

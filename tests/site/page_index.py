@@ -11,7 +11,6 @@ from tests.support.paths import ROOT
 INDEX = ROOT / "docs" / "README.md"
 CONFIG = yaml.safe_load((ROOT / "mkdocs.yml").read_text(encoding="utf-8"))
 SECTIONS = {title: entries for each in CONFIG["nav"][1:] for title, entries in each.items()}
-_HEAD = "| Section | Pages |\n|---|---|\n"
 
 
 def pages_of(entries):
@@ -29,7 +28,14 @@ def current_index():
         [title], first = entry, next(pages_of([entry]))
         return f"[{title}]({os.path.relpath(ROOT / at_root.get(first, f'docs/{first}'), INDEX.parent)})"
 
-    rows = "".join(f"| {title} | {', '.join(map(link, entries))} |\n" for title, entries in SECTIONS.items())
-    text, found = re.subn(rf"{re.escape(_HEAD)}(?:\|.*\n)*", _HEAD + rows, INDEX.read_text(encoding="utf-8"))
-    assert found == 1, f"{INDEX} has no table of sections"
+    rows = [[title, ", ".join(map(link, entries))] for title, entries in SECTIONS.items()]
+    return with_table(INDEX, ["Section", "Pages"], rows)
+
+
+def with_table(page, columns, rows):
+    """Return the text of a page, with new rows in the table that has these columns."""
+    titles, *lines = (f"| {' | '.join(row)} |\n" for row in [columns, *rows])
+    head = f"{titles}|{'---|' * len(columns)}\n"
+    text, found = re.subn(rf"{re.escape(head)}(?:\|.*\n)*", head + "".join(lines), page.read_text(encoding="utf-8"))
+    assert found == 1, f"{page} needs one table with the columns {columns}"
     return text

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.site.page_index import CONFIG, INDEX, SECTIONS, current_index, pages_of
+from tests.site.page_index import CONFIG, SECTIONS, pages_of
 from tests.site.test_site import FOLDERS
 from tests.support.paths import ROOT
 
@@ -31,11 +31,6 @@ def test_a_cited_page_leads_to_its_successor(name):
     [target] = re.findall(r"\]\((.*?)\)", (DOCS / name).read_text(encoding="utf-8"))
     assert Path(target).name == name
     assert target in pages_of(CONFIG["nav"])
-
-
-def test_the_index_is_current():
-    """Else: python -m tests.site.generated"""
-    assert INDEX.read_text(encoding="utf-8") == current_index()
 
 
 def test_the_readme_links_to_the_first_page_of_each_section():

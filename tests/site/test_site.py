@@ -30,8 +30,7 @@ NOT_IN_THE_REPOSITORY = {
 
 @pytest.mark.parametrize("name", WRITTEN)
 def test_what_the_code_writes_is_up_to_date(name: str) -> None:
-    """Else: python -m tests.site.generated"""
-    assert (DOCS / name).read_text(encoding="utf-8") == WRITTEN[name]()
+    assert (ROOT / name).read_text(encoding="utf-8") == WRITTEN[name](), "run `make generate`"
 
 
 def test_the_site_is_built_and_asks_nobody_else(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from tests import changed
+from tests import changed, long
 from tests.support.paths import ROOT
 from tests.support.prerequisites import require
 
@@ -44,10 +44,39 @@ def test_a_file_selects_its_tests(name, expected):
         ("tests/simulation/test_replicas.py", "tests/simulation/test_replicas.py"),
         ("README.md", "tests/cluster/test_readme.py"),
         ("CONTRIBUTING.md", "tests/site"),
+        ("odradek/_chaos/gone.py", "tests/cluster/test_chaos_options.py"),
+        ("odradek/cli/main.py", "tests/installation/test_interface.py"),
+        ("broker/config/topic_keys.py", "tests/installation/test_interface.py"),
+        ("network/protocol/api.py", "tests/unit/broker"),
     ],
 )
 def test_a_file_selects_its_own_tests_of_ci(name, expected):
     assert expected in changed.runs([name])["system"]
+
+
+def test_a_change_of_the_log_selects_the_contract_tests():
+    assert "tests/contract" in changed.runs(["log/config.py"])["default"]
+
+
+def test_the_table_of_long_suites_has_every_suite_and_only_paths_that_exist():
+    assert set(" ".join(changed.LONG_SUITES.values()).split()) == set(long.SUITES)
+    assert [start for start in " ".join(changed.LONG_SUITES).split() if not (ROOT / start).exists()] == []
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("controller/zk/gone.py", "generated cluster mixed zookeeper campaign simulation"),
+        ("odradek/_chaos/gone.py", "cluster installation"),
+        ("tests/cluster/test_tls_mixed.py", "mixed"),
+        ("tests/docker/migration.py", "docker migration"),
+        ("tests/unit/test_tiers.py", ""),
+    ],
+)
+def test_the_long_suites_of_a_change_are_named(monkeypatch, name, expected):
+    monkeypatch.setattr(changed, "changed_files", lambda since: [name])
+    shown = CliRunner().invoke(changed.main, ["HEAD", "--", "true"], catch_exceptions=False).output
+    assert set(shown.partition("make test-long SUITE=")[2].strip("'\n").split()) == set(expected.split())
 
 
 @pytest.mark.parametrize(("command", "code"), [("true", 0), ("false", 1)])

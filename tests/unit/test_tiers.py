@@ -88,11 +88,6 @@ def test_files_that_pytest_does_not_find_run_in_a_suite():
     assert long.SPECIAL.keys() <= set(long.SUITES)
 
 
-def test_the_manual_lists_every_long_suite():
-    manual = (ROOT / "docs" / "development" / "testing.md").read_text(encoding="utf-8")
-    assert [suite for suite in long.SUITES if f"`{suite}`" not in manual] == []
-
-
 def test_a_failed_suite_does_not_stop_the_others(monkeypatch):
     monkeypatch.setattr(long, "passes", lambda suite, workers: suite != "mixed")
     result = CliRunner().invoke(long.main, ["mixed", "spark"])

@@ -55,10 +55,9 @@ def test_other_defaults_than_kafkas_are_told(name: str, kafka: str) -> None:
 
 
 def test_the_page_is_what_the_tables_say() -> None:
-    """Else: python -m odradek.broker.config.reference_page > docs/reference/configuration.md"""
     written = (Path(__file__).resolve().parents[3] / "docs" / "reference" / "configuration.md").read_text(
         encoding="utf-8"
     )
-    assert written == reference_page.page()
+    assert written == reference_page.page(), "run `make generate`"
     for name in (*BROKER_KEYS, *TOPIC_KEYS, *ALL_GROUP_KEYS, *CLIENT_METRICS_KEYS):
         assert f"| `{name}` |" in written

@@ -17,8 +17,7 @@ from tests.support.paths import ROOT
 
 
 def test_the_page_is_what_the_parser_says() -> None:
-    """Else: python -m odradek.cli.reference_page > docs/reference/commands.md"""
-    assert (ROOT / "docs/reference/commands.md").read_text() == reference_page.page()
+    assert (ROOT / "docs/reference/commands.md").read_text() == reference_page.page(), "run `make generate`"
 
 
 def test_every_variable_is_on_the_page() -> None:

@@ -206,9 +206,7 @@ def test_the_requests_of_jobs_follow_the_timeout_options(monkeypatch):
 
 def test_the_page_of_options_is_current() -> None:
     page = Path(__file__).parents[3] / "docs" / "reference" / "spark-options.md"
-    assert page.read_text() == option_table.markdown(), (
-        "python -m odradek.spark_jobs.option_table > docs/reference/spark-options.md"
-    )
+    assert page.read_text() == option_table.markdown(), "run `make generate`"
 
 
 def test_every_option_that_is_taken_is_in_the_table_and_is_read() -> None:
