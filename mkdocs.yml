@@ -173,6 +173,7 @@ nav:
       - Protocols and formats: development/internals.md
       - The start of a log: development/log-start.md
       - Contributing: development/contributing.md
+      - Recipes: development/recipes.md
       - Running the tests: development/testing.md
       - Simulation: development/simulation.md
       - Fault campaign: development/campaign.md
