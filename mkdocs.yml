@@ -70,6 +70,7 @@ nav:
       - Spark: start/spark.md
   - Command line:
       - Producing and consuming: command-line/produce-and-consume.md
+      - Exporting and importing offsets: command-line/offsets.md
       - Schema registries: command-line/schemas.md
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md
   - Schema registry:
