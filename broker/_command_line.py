@@ -5,12 +5,11 @@ from __future__ import annotations
 import sys
 from collections.abc import Mapping, Sequence
 
+from odradek.broker._exit_codes import WRONG_CONFIGURATION, exit_code
 from odradek.broker.config.honoured import unknown_keys
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.start_failures import config_explained
-
-WRONG_CONFIGURATION = 2
 
 
 def parse_overrides(overrides: Sequence[str]) -> dict[str, str]:
@@ -36,4 +35,4 @@ def refuse(error: Exception, properties: Mapping[str, str]) -> int:
     """Prints why the configuration cannot be used, and returns the exit status."""
     why = error if isinstance(error, OSError) else config_explained(str(error), properties)
     print(f"odradek server: {why}", file=sys.stderr)
-    return WRONG_CONFIGURATION
+    return exit_code(error) if isinstance(error, ConfigError) else WRONG_CONFIGURATION

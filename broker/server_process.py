@@ -1,7 +1,7 @@
 """The process of a broker: its configuration and log are read, it runs until it is told to stop.
 
 `run_server` gives the exit status: 0 stopped as asked, 1 could not start, 2 the configuration is wrong, wherever that
-shows.
+shows. `_exit_codes.py` chooses between the last two.
 """
 
 from __future__ import annotations
@@ -12,9 +12,10 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from odradek.broker._command_line import WRONG_CONFIGURATION as WRONG_CONFIGURATION
 from odradek.broker._command_line import parse_overrides as parse_overrides
 from odradek.broker._command_line import refuse, warn_of_unknown
+from odradek.broker._exit_codes import WRONG_CONFIGURATION as WRONG_CONFIGURATION
+from odradek.broker._exit_codes import check_exit_codes, exit_code
 from odradek.broker.assembly.logging import start_logging
 from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys import ConfigError
@@ -58,6 +59,7 @@ def run_server(
     """
     properties: dict[str, str] = {}
     try:
+        check_exit_codes()
         properties = read_properties(config_file, parse_overrides(overrides)) if content is None else dict(content)
         config = KafkaConfig(properties)
         grow_descriptor_table()
@@ -91,7 +93,7 @@ def _run(config: KafkaConfig, make_server: Callable[..., BrokerServer]) -> int:
             return 0
         why = explain(error, config, server.zookeeper_directory)
         logger.critical("the broker could not be started: %s", why or error, exc_info=why is None)
-        return WRONG_CONFIGURATION if isinstance(error, ConfigError) else 1
+        return exit_code(error, config)
     _spare_the_collector()
     begin_pacing(Pacer(server.clock, lambda: sum(each.turns for each in server.socket_server.processors())))
     server.scheduler.schedule("trim-memory", QuietTrim().check, 0, TRIM_CHECK_MS)

@@ -6,9 +6,9 @@ import socket
 from collections.abc import Container, Mapping
 from typing import NamedTuple
 
+from odradek.broker.config._unavailable import UnavailableError
 from odradek.broker.config.cross_checks import parse_ip_overrides
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.listeners import Endpoint
 from odradek.broker.config.topic_config import topic_defaults
 from odradek.broker.security.listeners import ListenerSecurity
@@ -96,7 +96,7 @@ def ip_overrides(config: KafkaConfig) -> dict[str, int]:
         try:
             found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         except OSError as error:
-            raise ConfigError(f"max.connections.per.ip.overrides: cannot resolve host {host}: {error}") from None
+            raise UnavailableError(f"max.connections.per.ip.overrides: cannot resolve host {host}: {error}") from None
         overrides.update({str(address[0]): count for *_, address in found})
     return overrides
 

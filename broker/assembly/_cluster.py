@@ -9,7 +9,7 @@ from odradek.broker.cluster.controlled_shutdown import controlled_shutdown
 from odradek.broker.cluster.controller_channel import ControllerChannel, connector
 from odradek.broker.cluster.feature_listener import FeatureListener
 from odradek.broker.cluster.metadata_cache import LiveBroker
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config._unavailable import UnavailableError
 from odradek.broker.registration import register_when_free
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.server_settings import controller_config
@@ -58,7 +58,7 @@ def register(context: BrokerContext, info: BrokerInfo, must_stop: Callable[[], b
     context.metadata_cache.begin_with(LiveBroker(config.broker_id, endpoints, config.rack))
     conflict = context.zk.endpoint_conflict(info)
     if conflict is not None:
-        raise ConfigError(f"Configured end points {conflict}")
+        raise UnavailableError(f"Configured end points {conflict}")
     version = controller_config(config).registration_json_version
     return register_when_free(
         lambda: context.zk.register_broker(info, version, context.clock.wall_ms()),

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
+from odradek.broker.config._unavailable import UnavailableError
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.http.exposition import Exposition
@@ -61,7 +62,8 @@ def start_http(
     try:
         server.start(inherited_listener())
     except OSError as error:
-        raise ConfigError(f"odradek.http.port: cannot listen on {host}:{port}: {error}") from None
+        kind = ConfigError if isinstance(error, PermissionError) else UnavailableError
+        raise kind(f"odradek.http.port: cannot listen on {host}:{port}: {error}") from None
     return server
 
 

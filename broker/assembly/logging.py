@@ -8,8 +8,8 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+from odradek.broker.config._unavailable import UnavailableError
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.loggers import ROOT
 from odradek.broker.logging import log4j
 from odradek.broker.logging.files import FileSettings, LogFiles
@@ -61,6 +61,6 @@ def _start_files(config: KafkaConfig, shape: logging.Formatter) -> Callable[[], 
     try:
         files = LogFiles(settings, shape)
     except OSError as error:
-        raise ConfigError(f"odradek.log.dir: cannot create log files in {directory}: {error}") from None
+        raise UnavailableError(f"odradek.log.dir: cannot create log files in {directory}: {error}") from None
     files.start()
     return files.stop

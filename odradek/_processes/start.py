@@ -17,10 +17,9 @@ from odradek._processes.messages import Order
 from odradek._processes.probes import Probes
 from odradek._processes.roster import enrol
 from odradek._processes.supervisor import Supervisor
-from odradek.broker._command_line import WRONG_CONFIGURATION
+from odradek.broker._exit_codes import check_exit_codes, exit_code
 from odradek.broker._succession import END_MS, Life, end_session
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
 from odradek.broker.logging.formats import formatter
 from odradek.broker.security._zookeeper_options import session_options
 from odradek.broker.start_failures import explain
@@ -64,6 +63,7 @@ def run_machine(launch: Launch) -> int:
         signal.signal(number, lambda *_: sys.exit(0))
     with ExitStack() as stack:
         try:
+            check_exit_codes()
             settings.check(config, range(launch.count))
             settings.try_ports(config, range(launch.count))
             probes = None if config[settings.HTTP_PORT] is None else stack.enter_context(closing(Probes(config)))
@@ -73,7 +73,7 @@ def run_machine(launch: Launch) -> int:
         except Exception as error:
             why = explain(error, config)
             logger.critical("the brokers could not be started: %s", why or error, exc_info=why is None)
-            return WRONG_CONFIGURATION if isinstance(error, ConfigError) else 1
+            return exit_code(error, config)
         _announce(config, brokers)
         shared = (launch.config_file, launch.log_level, launch.zookeeper_socket, launch.for_program)
         orders = [Order(each, brokers, settings.properties_of(config, each), *shared) for each in brokers]

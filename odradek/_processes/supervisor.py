@@ -127,7 +127,7 @@ class Supervisor:
                     return 1
                 if all(slot.failed_start for slot in self._slots):
                     logger.critical("no process could be started; the preceding lines have the cause")
-                    return self._slots[0].failed_start
+                    return min(slot.failed_start for slot in self._slots)  # 1 if any of them may start later
             return self._status
         finally:
             for slot in self._slots:

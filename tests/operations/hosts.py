@@ -48,6 +48,7 @@ class Service:
         user = unit.get("User", "root")
         self._command = [*host.prefix, "setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups"]
         self._command += ["env", "--chdir", unit.get("WorkingDirectory", "/")]
+        self._command += shlex.split(unit.get("Environment", ""))
         if "SystemCallFilter" in unit:
             calls = seccomp.calls_in("systemd-analyze", unit["SystemCallFilter"].split())
             program = f"{CLONE}/tests/support/seccomp.py"

@@ -198,7 +198,7 @@ def main(directory):
     restore(hosts)
     application.verify()
 
-    hosts[2].type("echo num.io.threads=many >> /etc/odradek/2.properties")
+    hosts[2].type("echo broker.id=7 >> /etc/odradek/2.properties")
     hosts[2].type("systemctl restart odradek@2")
     broker = hosts[2].services["odradek@2"]
     eventually(lambda: not broker.manager.is_alive(), "the end of the unit")

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 from urllib.request import url2pathname
 
+from odradek.broker.config._unavailable import UnavailableError
 from odradek.broker.config.keys import ConfigError
 from odradek.network import http_client
 from odradek.network._input_limits import LimitError, read_at_most
@@ -104,7 +105,8 @@ class KeySet:
         try:
             self.refresh()
         except (OSError, ValueError) as error:
-            raise ConfigError(f"sasl.oauthbearer.jwks.endpoint.url: {self._shown} cannot be read: {error}") from None
+            kind = ConfigError if self._url.startswith("file:") else UnavailableError
+            raise kind(f"sasl.oauthbearer.jwks.endpoint.url: {self._shown} cannot be read: {error}") from None
 
     def start(self, scheduler: Scheduler, refresh_ms: int) -> None:
         """Fetch the keys from time to time, and when an unknown one is asked for."""
