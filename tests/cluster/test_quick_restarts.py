@@ -110,7 +110,7 @@ def test_kafka_and_earlier_releases_open_a_directory_with_a_note(make_cluster, t
         broker.kind = other
     else:
         run_from(broker, source_of(other, tmp_path / "source"))
-    eventually(lambda: session_of(cluster.zookeeper, 0) is None)
+    broker.wait_forgotten()
     cluster.start()
     write_and_read_all()
     broker.stop()

@@ -133,7 +133,9 @@ class Broker:
         if self.kind == "kafka":
             command = self.kafka_command(properties)
         else:
-            command = [self.python, "-m", "odradek", "server", "--config", str(properties)]
+            is_first_release = (self.tree / "broker").is_dir() and not (self.tree / "odradek").is_dir()
+            module = "broker" if is_first_release else "odradek"
+            command = [self.python, "-m", module, "server", "--config", str(properties)]
         name = f"{self.kind} broker {self.broker_id}"
         environment = {**python_environment(), **self.environment}
         self.process = ManagedProcess(
