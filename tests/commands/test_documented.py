@@ -20,6 +20,7 @@ SHORT_FORMS = {
     "benchmarks.catch_up": ["--megabytes 4 --rounds 1"],
     "benchmarks.cold_start": ["--quick --rounds 1"],
     "benchmarks.command_line": [ONE_ROUND],
+    "benchmarks.crash": ["--targets odradek --roles leader"],
     "benchmarks.interpreters": [ONE_ROUND],
     "benchmarks.share_groups": [ONE_ROUND],
     "benchmarks.spark_source": ["--quick --only ^short"],
