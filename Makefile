@@ -1,5 +1,5 @@
 # make run           a three-broker cluster, used once by a real client, and stopped again
-# make bench         figures beside Apache Kafka's, about 30 minutes on a quiet machine: build/bench/index.html; FORM=--quick in two
+# make bench         figures beside Apache Kafka's, about 20 minutes on a quiet machine: build/bench/index.html; FORM=--quick in two
 # make up            the same cluster in the foreground until Ctrl-C
 # make test          lint, types and the tests that need only Python, in four processes (WORKERS=4)
 # make test-changed  lint, types and the tests that cover the files changed since a commit (SINCE=HEAD); names the long suites

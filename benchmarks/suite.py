@@ -3,13 +3,13 @@
     python -m benchmarks.suite [--quick] [--parts NAMES] [--against FILE] [--directory build/bench] [--markdown FILE]
                                [--docs] [--stored FILE] [--again] [--discard-invalid]
 
-The default parts take about 30 minutes on two quiet cores; `--parts` selects parts, including the slow ones that are
+The default parts take about 20 minutes on two quiet cores; `--parts` selects parts, including the slow ones that are
 left out by default. `--quick` takes about two minutes and only shows that everything runs. Each part is a module of
 this package with `--json`, and `benchmarks.rounds` describes the method. Results are kept as `result-TIME.json` in the
 directory, the page is `index.html` there: first what falls short of Kafka, then what has changed since the last stored
 run (or that of `--against`), then each part. The tables are also written as Markdown to `results.md` (or `--markdown`).
-`--docs` puts them into docs/performance/README.md under "Results", and the headline figures into README.md, unless a
-figure is invalid because the machine was busy. `--stored FILE --again` repeats the invalid or failed parts and cells.
+`--docs` puts them into docs/performance/README.md under "Results", unless a figure is invalid because the machine was
+busy. `--stored FILE --again` repeats the invalid or failed parts and cells.
 
 Runs are compared by their ratios to Kafka in the same run, because machines and their other work differ between runs.
 A part that fails, or is not done in time, is named on the page, and so is a workload of one; the rest goes on, and the
@@ -33,7 +33,7 @@ from benchmarks.charts import replace_section
 from benchmarks.machine_load import LoadMeter
 from benchmarks.matrix._cells import FIXED
 from benchmarks.rounds import log, told
-from benchmarks.suite_markdown import _measured_with, _readme_section, markdown, table
+from benchmarks.suite_markdown import _measured_with, markdown, table
 from benchmarks.suite_page import page
 from benchmarks.suite_parts import MATRIX, PARTS, Part
 from benchmarks.suite_results import Results, Row, invalid_parts
@@ -42,7 +42,6 @@ from tests.support.paths import ROOT
 DIRECTORY = ROOT / "build" / "bench"
 DOCUMENT = ROOT / "docs" / "performance" / "README.md"
 HEADING = "Results"
-_README = ROOT / "README.md"
 _MICROBENCHMARKS = ROOT / "docs" / "development" / "microbenchmarks.md"
 
 
@@ -100,8 +99,6 @@ def publish(results: Results, directory: Path, discard_invalid: bool = False) ->
         text = "\n".join([_measured_with(results), "", *table(one_request)])
         replace_section(_MICROBENCHMARKS, "Cost of one request", text)
     replace_section(DOCUMENT, HEADING, markdown(replace(results, parts=parts)) + note)
-    if MATRIX.name in results.parts:
-        replace_section(_README, "Performance", _readme_section(results))
     return True
 
 

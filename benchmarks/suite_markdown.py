@@ -10,13 +10,6 @@ from benchmarks.rounds import flagged
 from benchmarks.suite_parts import MATRIX
 from benchmarks.suite_results import CLIENT, FLAGS, TITLES, Results, Row
 
-_ACTIVITIES = {
-    "produce": "producing",
-    "tail": "producing and consuming",
-    "catchup": "catching up",
-    "commit": "committing offsets",
-}
-
 
 def _measured_with(results: Results) -> str:
     machine = results.machine
@@ -49,30 +42,6 @@ def _matrix(rows: Sequence[Row]) -> Iterator[str]:
         yield from _report.tables([row for row in rows if row.name in cells])
     if latency := [row for row in rows if row.name not in cells]:
         yield from ("", *table(latency))
-
-
-def _activity(workload: str) -> str:
-    """What a workload does, for a reader who does not know the matrix's names."""
-    return _ACTIVITIES[workload.partition("-")[0]]
-
-
-def _readme_section(results: Results) -> str:
-    """The headline figures for the README."""
-    rows = results.parts[MATRIX.name]
-    targets = [each for each in TITLES if each in _report.targets_in(rows)]
-    lines = [
-        f"Beside a warm Apache Kafka 3.9.1 on {results.machine.processor}, with keyed JSON records, every codec,",
-        "TLS and replication (`make bench`; [all results](docs/performance/README.md)).",
-        "Kafka has a 1 GB heap. It can use more cores than two; one Odradek broker cannot.",
-        "Workloads in which Kafka's JVM was still compiling favour Odradek, and are left out of the rates below.",
-        "",
-        *_report.summary_table(rows, targets, _activity),
-    ]
-    titles = {"memory, idle": "Memory when idle", "start to serving": "Start until serving"}
-    for row in results.parts.get("start-up", ()):
-        figures = (f"{figure(row.values[each])} {row.unit}" if each in row.values else "" for each in targets)
-        lines.append(_report.table_line(titles[row.name], *figures))
-    return "\n".join(lines)
 
 
 def table(rows: Sequence[Row]) -> Iterator[str]:

@@ -130,7 +130,6 @@ _ONCE = ("--rounds", "1")
 MATRIX = Part("matrix", "benchmarks.matrix", ("--latency", "--limit", "2400"), ("--latency", *_QUICK), _of_matrix, 999)
 PARTS = (
     MATRIX,
-    Part("applications", "benchmarks.waits", (), (*_QUICK, "--brokers", "1"), of_rounds, 600),
     Part("bystanders", "benchmarks.bystander", (), _QUICK, of_rounds, 85),
     Part("start-up", "benchmarks.start_up", (), ("--quick",), of_rounds, 20),
     Part("connections", "benchmarks.connections", _SHORT, _QUICK, of_rounds, 35),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import statistics
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from benchmarks.charts import figure
@@ -88,18 +88,20 @@ def table_line(*cells: str) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def summary_table(
-    rows: Sequence[Row], targets: Sequence[str], named: Callable[[str], str] = "`{}`".format
-) -> Iterator[str]:
-    """A Markdown table with a column for each target, to which more lines can be added. Only a warm Kafka counts."""
-    warm = [row for row in rows if "compiling" not in row.flags.get("kafka", ())]
-    found = [summary(warm, each) if each != "kafka" else None for each in targets]
+def _counted(rows: Sequence[Row], target: str) -> list[Row]:
+    """A win over a Kafka that was still compiling proves nothing, but leaving out a loss would flatter the target."""
+    return [row for row in rows if "compiling" not in row.flags.get("kafka", ()) or row.ratios.get(target, 1) < 1]
+
+
+def summary_table(rows: Sequence[Row], targets: Sequence[str]) -> Iterator[str]:
+    """A Markdown table with a column for each target."""
+    found = [summary(_counted(rows, each), each) if each != "kafka" else None for each in targets]
     yield table_line("", *(TITLES.get(each, each) for each in targets))
     yield f"|---|{'--:|' * len(targets)}"
     if counts := [each.cells for each in found if each]:
         medians = (f"{each.median:.2f}" if each else "" for each in found)
         yield table_line(f"Rate relative to Kafka, median of {min(counts)} workloads", *medians)
-        worst = (f"{each.worst:.2f} ({named(each.worst_cell)})" if each else "" for each in found)
+        worst = (f"{each.worst:.2f} (`{each.worst_cell}`)" if each else "" for each in found)
         yield table_line("Rate relative to Kafka, worst workload", *worst)
     yield table_line("Memory under load", *(f"{peak_mb(rows, each):,.0f} MB" for each in targets))
 

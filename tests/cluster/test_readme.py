@@ -1,4 +1,4 @@
-"""The examples of the README and of the command-line page do what they say."""
+"""The examples of the README and of the first pages that it links to do what they say."""
 
 from __future__ import annotations
 
@@ -14,29 +14,25 @@ import pytest
 
 from odradek.dev.polling import wait_until
 from tests.cluster.test_pytest_plugin import run_pytest
+from tests.site.test_start import blocks
 from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment
 
 TOUR = ROOT / "docs" / "start" / "command-line.md"
 
 
-def programs() -> list[str]:
-    """The Python examples of the README, in order."""
-    return re.findall(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
-
-
 def test_a_cluster_in_a_program(tmp_path: Path) -> None:
     pytest.importorskip("confluent_kafka")
     environment = {**os.environ, **python_environment()}
-    command = [sys.executable, "-c", programs()[0]]
+    command = [sys.executable, "-c", *blocks("install.md", "python")]
     printed = subprocess.check_output(command, stderr=subprocess.STDOUT, timeout=150, cwd=tmp_path, env=environment)
     assert printed == b"b'hello'\n"
 
 
 def test_a_fixture_in_a_test(tmp_path: Path) -> None:
-    example = programs()[1]
+    example = blocks("pytest.md", "python")[0].partition("@pytest.mark")[0]
     marker = '@pytest.mark.kafka(config={"message.max.bytes": 10})'
-    rejected = example.replace("def test_orders", f"{marker}\ndef test_rejected")
-    source = f"import pytest\n{example}\n{rejected}"
+    rejected = example.replace("def test_order_is_delivered", f"{marker}\ndef test_rejected")
+    source = f"{example}\n{rejected}"
     shown = run_pytest(tmp_path, source, passes=False)
     assert "FAILED test_it.py::test_rejected - AssertionError" in shown
     assert "1 failed, 1 passed" in shown

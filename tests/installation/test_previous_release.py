@@ -193,7 +193,10 @@ def test_the_spark_examples(release, upgraded, tmp_path):
 
 @with_registry
 def test_the_examples_of_the_readme(release, upgraded, tmp_path):
-    program, test, _ = examples(release / "README.md")
+    """After 0.6.0 the program moved to the installation page, and the test to the page on pytest."""
+    pages = ("README.md", "docs/start/install.md", "docs/start/pytest.md")
+    program, test, *_ = (each for page in pages for each in examples(release / page) if "spark" not in each)
+    test = test.partition("\n\n\n@pytest.mark")[0]
     upgraded.evaluate(program)
     files = {"test_it.py": f"from confluent_kafka import Producer\n{test}"}
     assert "1 passed" in upgraded.run(upgraded.python, "-m", "pytest", cwd=write(tmp_path, files))

@@ -18,7 +18,7 @@ from odradek.broker.requests.registry import HANDLERS
 from odradek.cli import reference_page as commands
 from odradek.spark_jobs import option_table
 from tests.changed import LONG_SUITES
-from tests.site import page_index, plain_pictures, state_pictures
+from tests.site import headline, page_index, plain_pictures, state_pictures
 from tests.support.paths import ROOT
 
 _WITHOUT_EFFECT = "No effect"
@@ -200,6 +200,7 @@ def dashboard() -> str:
 
 
 WRITTEN: dict[str, Callable[[], str]] = {
+    "README.md": headline.current_readme,
     "docker/monitoring/grafana/dashboards/odradek.json": dashboard,
     "docs/README.md": page_index.current_index,
     "docs/development/testing.md": testing_page,

@@ -1,4 +1,4 @@
-"""The published sections of the benchmark with one process for each core."""
+"""The published section of the benchmark with one process for each core."""
 
 from benchmarks.matrix._cores import HEADING, publish
 from benchmarks.matrix._measure import Plan
@@ -14,20 +14,17 @@ def cell(name, ratio, *flags):
 
 
 @linux_only("/proc/cpuinfo")
-def test_the_headline_counts_only_split_cells_beside_a_warm_kafka(tmp_path):
-    readme, page = tmp_path / "README.md", tmp_path / "docs" / "performance" / "README.md"
+def test_the_summary_counts_only_valid_cells_beside_a_warm_kafka(tmp_path):
+    page = tmp_path / "docs" / "performance" / "README.md"
     page.parent.mkdir(parents=True)
-    readme.write_text("## Performance\n\nold\n\n## Documentation\n")
-    page.write_text("## Results\n\nold\n\n## The workloads\n")
-    others = (
-        cell("commit-1-c8", 9) + cell("produce-lz4-3x1-c1", 9, "compiling") + cell("produce-lz4-3x2-c1", 9, "invalid")
-    )
+    page.write_text(f"## Results\n\nold\n\n## {HEADING}\n\n## The workloads\n")
+    others = cell("produce-lz4-3x1-c1", 9, "compiling") + cell("produce-lz4-3x2-c1", 9, "invalid")
     assert not publish(others, Plan(), [], tmp_path)
     for ratio in (1.1, 1.2):
-        assert publish(others + cell("produce-none-3x1-c1", ratio), Plan(), [], tmp_path)
-    assert readme.read_text().startswith(f"## Performance\n\nold\n\n## {HEADING}\n")
-    assert "median of 1 workloads | 1.20 | 0.50 |" in readme.read_text()
-    assert "| 200 MB | 70 MB | 900 MB |\n\n## Documentation" in readme.read_text()
+        assert publish(others + cell("commit-1-c8", ratio), Plan(), [], tmp_path)
+    assert page.read_text().startswith(f"## Results\n\nold\n\n## {HEADING}\n")
+    assert "median of 1 workloads | 1.20 | 0.50 |" in page.read_text()
+    assert "| 200 MB | 70 MB | 900 MB |" in page.read_text()
     assert page.read_text().count("| `commit-1-c8` |") == 1
     assert "the machine was busy: produce-lz4-3x2-c1." in page.read_text()
     assert "tail-lz4-10x10-c4-g4x2-idem" in page.read_text().partition("Not measured on every side: ")[2]

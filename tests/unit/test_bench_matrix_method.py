@@ -122,10 +122,8 @@ def test_the_summary_has_the_median_and_the_worst_of_the_valid_cells():
 
 @pytest.fixture
 def stored(tmp_path, monkeypatch):
-    """Runs the suite on a stored result with one invalid cell, and returns the README and the page."""
-    readme, document, path = tmp_path / "README.md", tmp_path / "performance.md", tmp_path / "stored.json"
-    readme.write_text("# Title\n\n## Performance\n\nold\n\n## Next\n")
-    monkeypatch.setattr(suite, "_README", readme)
+    """Runs the suite on a stored result with one invalid cell, and returns the page."""
+    document, path = tmp_path / "performance.md", tmp_path / "stored.json"
     monkeypatch.setattr(suite, "DOCUMENT", document)
     monkeypatch.setattr(suite, "_MICROBENCHMARKS", tmp_path / "micro.md")
     parts = {"matrix": [*VALID, *INVALID], "start-up": [Row("start to serving", "s", {"odradek": 0.5, "kafka": 3.0})]}
@@ -136,12 +134,12 @@ def stored(tmp_path, monkeypatch):
         command = ["suite", "--docs", "--stored", str(path), "--directory", str(tmp_path), *arguments]
         monkeypatch.setattr(sys, "argv", command)
         suite.main()
-        return readme.read_text(), document.read_text()
+        return document.read_text()
 
     return run
 
 
-def test_an_invalid_cell_is_measured_again_alone_and_both_documents_get_the_summary(stored, monkeypatch):
+def test_an_invalid_cell_is_measured_again_alone_and_the_page_gets_the_summary(stored, monkeypatch):
     with pytest.raises(SystemExit, match="1"):
         stored()
 
@@ -150,31 +148,31 @@ def test_an_invalid_cell_is_measured_again_alone_and_both_documents_get_the_summ
         return rows(FIXED[3].name, odradek=[50], kafka=[100]), {}
 
     monkeypatch.setattr(suite, "run_part", run_part)
-    readme, document = stored("--again")
-    for text in (readme, document):
-        assert "median of 4 workloads | 0.90 |" in text
+    document = stored("--again")
+    assert "median of 4 workloads | 0.90 |" in document
     assert f"worst workload | 0.50 (`{FIXED[3].name}`) |" in document
-    assert "worst workload | 0.50 (producing) |" in readme
-    assert "| Start until serving | 0.50 s | 3.00 s |\n\n## Next" in readme
-    assert "old" not in readme
+    assert "| start to serving | s | 0.50 | 3.00 |" in document
     assert f"| `{FIXED[1].name}` | requests/s | 70.0 / 100 | 0.70 | 7,143 / 5,000 | 10 / 10 |" in document
 
 
-def test_the_summary_leaves_out_cells_in_which_kafka_was_compiling():
-    cold = [replace(row, flags={"kafka": ["compiling"]}) for row in rows(FIXED[3].name, odradek=[10], kafka=[100])]
-    targets = ["odradek", "kafka"]
-    assert list(summary_table([*VALID, *cold], targets)) == list(summary_table(VALID, targets))
+def test_the_summary_counts_a_loss_to_a_compiling_kafka_but_no_win():
+    def table(*cold):
+        flagged = [replace(row, flags={"kafka": ["compiling"]}) for row in cold]
+        return "\n".join(summary_table([*VALID, *flagged], ["odradek", "kafka"]))
+
+    assert table(*rows(FIXED[3].name, odradek=[900], kafka=[100])) == table()
+    assert "worst workload | 0.10" in table(*rows(FIXED[3].name, odradek=[10], kafka=[100]))
 
 
 def test_the_cost_of_one_request_goes_to_the_microbenchmarks(stored, tmp_path):
-    _, document = stored("--discard-invalid")
+    document = stored("--discard-invalid")
     assert "bytecodes" not in document
     assert "| fetch | bytecodes | 900 | lower |" in (tmp_path / "micro.md").read_text()
 
 
 def test_discarded_cells_are_named(stored):
-    readme, document = stored("--discard-invalid")
-    assert "median of 3 workloads | 1.10 |" in readme
+    document = stored("--discard-invalid")
+    assert "median of 3 workloads | 1.10 |" in document
     assert f"Left out because the machine was busy: {FIXED[3].name}." in document
 
 

@@ -1,0 +1,91 @@
+"""The README's performance table is derived from the tables of the performance page, so the two cannot disagree."""
+
+import re
+from statistics import median
+
+from tests.support.paths import ROOT
+
+README = ROOT / "README.md"
+PAGE = ROOT / "docs" / "performance" / "README.md"
+_CORES = "One process for each core"
+_KAFKA = "Kafka 3.9.1"
+_ACTIVITIES = {
+    "-txn": "many short transactions",
+    "produce-": "producing",
+    "tail-": "producing and consuming",
+    "catchup-": "reading a backlog",
+    "commit-": "committing offsets",
+}
+"""The first key that occurs in a workload's name gives its description."""
+
+
+def _section(page, heading):
+    found = re.search(rf"^#+ {re.escape(heading)}\n(.*?)(?=^#|\Z)", page, re.MULTILINE | re.DOTALL)
+    assert found, f"{PAGE} has no section {heading!r}"
+    return found[1]
+
+
+def table(page, heading):
+    """Return the cells of the section's first table, without its head."""
+    lines = re.search(r"(?:^\|.*\n)+", _section(page, heading), re.MULTILINE)[0].splitlines()
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines[2:]]
+
+
+def _machine(page):
+    machines = {re.search(r"\d+ cores.*(?=, Python)", _section(page, each))[0] for each in ("Results", _CORES)}
+    assert len(machines) == 1, f"the README's figures must come from one machine, not from {sorted(machines)}"
+    return machines.pop().replace("(R)", "")
+
+
+def _waits(page):
+    gains, case = {}, ""
+    for title, _, _, one_broker, _, three_brokers in table(page, "What applications wait for"):
+        case = title or case
+        if case.endswith(", ms"):
+            gains.setdefault(case.removesuffix(", ms"), []).extend([float(one_broker), float(three_brokers)])
+    for case, each in gains.items():
+        yield case, f"{median(each):.1f} times as fast", f"{min(each):.1f}", f"The faster of {_KAFKA} and 4.4.0"
+
+
+def _crash(page):
+    gaps = {name: list(map(float, each)) for name, *each in table(page, "A crash")}
+    kafkas = (f"{name}: {median(each)} s, at worst {max(each)} s" for name, each in gaps.items() if "Kafka" in name)
+    ours = gaps["Odradek"]
+    yield "Gap in writes after a crash and restart", f"{median(ours)} s", f"{max(ours)} s", "; ".join(kafkas)
+
+
+def _under_load(page):
+    summaries = {"one process": table(page, "Results: matrix"), "every core": table(page, _CORES)}
+    for title, (medians, worst, _) in summaries.items():
+        workloads, (ratio, name) = medians[0].partition("median of ")[2], worst[1].split()
+        activity = next(text for part, text in _ACTIVITIES.items() if part in name)
+        yield f"Raw rate, {title}, {workloads}", f"{medians[1]} of Kafka's", f"{ratio} ({activity})", _KAFKA
+    for title, (_, _, memory) in summaries.items():
+        yield f"Peak memory, {title}", memory[1], "", f"{_KAFKA}, 1 GB heap: {memory[-1]}"
+
+
+def _start_up(page):
+    rows = {name: cells for name, *cells in table(page, "Results: start-up")}
+    for name, title, kafka in (
+        ("memory, idle", "Idle memory, one process", f"{_KAFKA}, 1 GB heap"),
+        ("start to serving", "Start until serving", _KAFKA),
+    ):
+        unit, ours, theirs, *_ = rows[name]
+        yield title, f"{ours} {unit}", "", f"{kafka}: {theirs} {unit}"
+
+
+def headline(page):
+    """Return the table, after a sentence that names the machine."""
+    rows = [*_waits(page), *_crash(page), *_under_load(page), *_start_up(page)]
+    return (
+        f"These figures are from {_machine(page)}, which brokers and clients share.\n\n"
+        "| | Odradek | Worst case | Compared with |\n|---|---|---|---|\n"
+    ) + "".join(f"| {' | '.join(row)} |\n" for row in rows)
+
+
+def current_readme():
+    """Return the text of `README` with a current table."""
+    current = headline(PAGE.read_text(encoding="utf-8"))
+    text, found = re.subn(r"(?<=## Performance\n\n).*\n\n(?:\|.*\n)+", current, README.read_text(encoding="utf-8"))
+    assert found == 1, f"{README} has no performance table"
+    return text

@@ -1,0 +1,32 @@
+"""The README's figures are those of the performance page."""
+
+import pytest
+
+from tests.site.headline import PAGE, README, current_readme, headline, table
+
+PUBLISHED = PAGE.read_text(encoding="utf-8")
+
+
+def test_the_table_is_current():
+    assert README.read_text(encoding="utf-8") == current_readme(), "run `python -m tests.site.generated`"
+
+
+def test_the_memory_claim_quotes_both_rates():
+    rows = {name: (rate, memory) for name, rate, _, memory in table(PUBLISHED, "Kafka with a smaller heap")}
+    (our_rate, ours), (their_rate, theirs) = rows["Odradek"], rows["Kafka, 64 MB"]
+    text = " ".join(README.read_text(encoding="utf-8").split())
+    assert f"{ours} against {theirs}" in text
+    assert f"ran at {our_rate} and {their_rate} of" in text
+
+
+def test_a_wait_counts_every_client_and_cluster():
+    waits = (
+        "# What applications wait for\n| Case |\n|---|\n"
+        "| A call, ms | Java | | 9.0 | | 2.0 |\n| | aiokafka | | 3.0 | | 0.5 |\n| Errors | Java | 0 | | 0 | |\n"
+    )
+    assert "| A call | 2.5 times as fast | 0.5 |" in headline(waits + PUBLISHED)
+
+
+def test_figures_from_two_machines_are_refused():
+    with pytest.raises(AssertionError, match="one machine"):
+        headline(f"# Results\n64 cores of another, Python 3.14\n{PUBLISHED}")
