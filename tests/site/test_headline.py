@@ -8,7 +8,7 @@ PUBLISHED = PAGE.read_text(encoding="utf-8")
 
 
 def test_the_table_is_current():
-    assert README.read_text(encoding="utf-8") == current_readme(), "run `python -m tests.site.generated`"
+    assert README.read_text(encoding="utf-8") == current_readme(), "run `make generate`"
 
 
 def test_the_memory_claim_quotes_both_rates():
