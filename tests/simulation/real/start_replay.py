@@ -29,11 +29,13 @@ class StartReplay:
         effects = self._take(log, event)
         try:
             self._check(log)
+            if log.start.offset > log.log_end_offset and not log.is_deleting:  # the end of those is never loaded
+                raise InvariantBroken(Invariant.OWNED_START, f"{log!r} starts beyond its end after {event}")
         except InvariantBroken as error:
             self._runtime.fail(error)
         return effects
 
     def _check(self, log):
         start, replayed = log.start, self._replayed[log]
-        if start != replayed or not 0 <= start.deleted_below <= start.recorded <= start.offset <= log.log_end_offset:
+        if start != replayed or not 0 <= start.deleted_below <= start.recorded <= start.offset:
             raise InvariantBroken(Invariant.OWNED_START, f"{log.directory} has {start}; its events give {replayed}")
