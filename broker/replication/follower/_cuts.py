@@ -5,7 +5,6 @@
 | starts after the follower's end, by retention or DeleteRecords    | starts over                                   |
 | starts after the follower's end without a record of why           | sets its log aside, and starts over           |
 | has records before the follower's unrecorded start                | shows them again, or has them repaired        |
-| has reused offsets that the follower, now empty, had deleted      | starts over where their histories part        |
 """
 
 from __future__ import annotations
@@ -24,12 +23,17 @@ logger = logging.getLogger("broker.replication.follower.fetcher")
 
 def is_questionable(log: PartitionLog) -> bool:
     """Whether the log may lack records before its start, which only a leader can tell."""
-    return log.recorded_start < log.log_start_offset or _is_emptied(log)
+    return log.recorded_start < log.log_start_offset
 
 
-def _is_emptied(log: PartitionLog) -> bool:
-    """Whether all its records are gone with their leader epochs, so that no fetch can show a divergence."""
-    return log.latest_epoch is None and 0 < log.recorded_start == log.log_end_offset
+def epoch_to_compare(log: PartitionLog) -> int | None:
+    """The leader epoch whose end the follower asks its leader for.
+
+    A log whose records are all deleted may only know the epoch of that deletion. If it kept a start below which an
+    unclean leader has written new records, it would delete them everywhere once it leads.
+    """
+    is_emptied = log.latest_epoch is None and 0 < log.recorded_start == log.log_end_offset
+    return log.notes.start_epoch if is_emptied and log.notes.start_epoch >= 0 else log.latest_epoch
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,15 +59,12 @@ class FollowerCuts:
         log.notes.start_epoch = partition.leader_epoch
         log.maybe_increment_log_start_offset(recorded, "leader offset increment")
         log.store_start()  # or after a kill, the missing files would look like a loss
-        if log.start.hidden:
+        if is_questionable(log):
             announce(log)  # the leader may have passed missing files
 
     def restore(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
         """For a log that `is_questionable`. False if it must not fetch yet, since it would then count as whole."""
         own = partition.replica.state
-        if _is_emptied(log) and leader_start < log.recorded_start:
-            self._rejoin_history(partition, log, leader_start)
-            return True
         missing = self._missing_front(partition, log, leader_start)
         if missing is None:
             return True
@@ -86,21 +87,6 @@ class FollowerCuts:
         )  # fmt: skip
         partition.truncate_fully_and_start_at(missing.start, salvages=True)
         return True
-
-    def _rejoin_history(self, partition: Partition, log: PartitionLog, leader_start: int) -> None:
-        """As a leader, this replica would otherwise delete the records that have taken its deleted offsets."""
-        epoch = log.notes.start_epoch
-        answer = self.truncation.end_of_epoch(partition, epoch)
-        # An unclean leader that has never seen the epoch cannot tell where the histories part.
-        is_unknown = (epoch < 0 or answer.epoch != epoch) and partition.replica.state.guidance.unclean_epoch > epoch
-        end = leader_start if is_unknown else answer.end_offset
-        if 0 <= end < log.recorded_start:
-            logger.warning(
-                "%s: the leader's records from offset %d on may be newer than the deletion below %d; fetching them",
-                partition.topic_partition, end, log.recorded_start,
-            )  # fmt: skip
-            self.truncation.lose(partition)
-            partition.truncate_fully_and_start_at(end)
 
     def _missing_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> range | None:
         with partition.lock:

@@ -131,20 +131,16 @@ class Truncation:
 
     def common_end(self, partition: Partition, log: PartitionLog, offset: int) -> int:
         """Where a truncation to `offset` and those that would follow it end, found without cutting anything."""
+        tp = partition.topic_partition
         while offset > 0 and (epoch := log.leader_epoch_cache.epoch_at(offset - 1)) is not None:
-            target = truncation_target(log, offset, self.end_of_epoch(partition, epoch)).offset
+            answer = self.leader.epoch_end_offsets({tp: (partition.leader_epoch, epoch)})[tp]
+            if not isinstance(answer, EpochEndOffset):
+                raise ApiError(answer)
+            target = truncation_target(log, offset, answer).offset
             if target >= offset:
                 break
             offset = target
         return offset
-
-    def end_of_epoch(self, partition: Partition, epoch: int) -> EpochEndOffset:
-        """Where that leader epoch ends in the leader's log."""
-        tp = partition.topic_partition
-        answer = self.leader.epoch_end_offsets({tp: (partition.leader_epoch, epoch)})[tp]
-        if not isinstance(answer, EpochEndOffset):
-            raise ApiError(answer)
-        return answer
 
     def doubt_last_epoch(self, log: PartitionLog) -> bool:
         """For a log whose latest leader epoch is above the leader's. True if that is taken for damage.

@@ -23,7 +23,7 @@ from odradek.broker.replication._availability import can_follow, hurry_topic_id,
 from odradek.broker.replication._repair.peers import NO_ANSWER
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower._copies import Copies, ReadBatches
-from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
+from odradek.broker.replication.follower._cuts import FollowerCuts, epoch_to_compare, is_questionable
 from odradek.broker.replication.follower._deletions import Deletions
 from odradek.broker.replication.follower._histories import Histories, ReadBatch, needs_comparison, set_history
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
@@ -267,7 +267,7 @@ class ReplicaFetcher:
                         compared[tp] = state.current_leader_epoch
                     continue
                 log = self._partitions.get_log(tp)
-                latest = None if log is None else log.latest_epoch
+                latest = None if log is None else epoch_to_compare(log)
                 if latest is not None and self._version.uses_offset_for_leader_epoch:
                     asked[tp] = (state.current_leader_epoch, latest)
                 else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 
+from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.controller.zk import paths
 from odradek.controller.zk._eligible import eligibility_path
 from odradek.controller.zk._registrations import REGISTRATIONS
@@ -154,6 +155,7 @@ def an_emptied_replica_keeps_its_start_under_a_leader_of_the_same_history(site):
     site.settle(1, 2, 3)
     site.log(3).maybe_increment_log_start_offset(20, "its own retention has run first")
     site.stop(3)
+    site.patch(LeaderEndpoint, "_offsets", lambda *_: {})  # ListOffsets needs an ACL that a follower may lack
     site.start(3)
     site.settle(1, 2, 3)
     if site.log(3).log_start_offset != 20:
