@@ -151,6 +151,8 @@ class Succession:
         def begin_life() -> None:
             session_id, password = session.credentials
             self.life = Life(broker_id, session_id, password.hex(), self._last_crash, self._clock.monotonic_ms())
+            if self._writer is not None:
+                self._writer.wake()
 
         session.register_session_handler(SessionHandler("succession", after_new_session=begin_life))
         begin_life()
@@ -175,6 +177,7 @@ class Succession:
         life = replace(self.life, last_crash=self._last_crash, connected_ms=self._clock.monotonic_ms())
         try:
             note.write(astuple(life))
+            self._has_warned = False
         except OSError as error:
             if not self._has_warned:
                 logger.warning("cannot store the ZooKeeper session, so a crash may cost its timeout: %s", error)
