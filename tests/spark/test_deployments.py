@@ -57,6 +57,7 @@ def test_deleting_a_version_settles_a_conflict(shared_registry):
         registered = chosen(shared_registry, subject, kind, derived_schema("AVRO", kind, None))
         assert chosen(shared_registry, subject, kind) == registered
     wider = pa.struct({"x": pa.decimal128(9, 3), "y": pa.string()})
+    chosen(shared_registry, subject, pa.struct({"y": pa.string()}))  # or the latest version would decide on x
     with pytest.raises(UnsupportedSchemaError, match="field x: its scale is 2 in version 1 and 4 in version 2"):
         chosen(shared_registry, subject, wider)
     client.delete_version(subject, 1)
