@@ -44,7 +44,7 @@ def _waits(page):
         if case.endswith(", ms"):
             gains.setdefault(case.removesuffix(", ms"), []).extend([float(one_broker), float(three_brokers)])
     for case, each in gains.items():
-        yield case, f"{median(each):.1f} times as fast", f"{min(each):.1f}", f"The faster of {_KAFKA} and 4.4.0"
+        yield case, f"{median(each):.1f} times as fast", f"{min(each):.1f} times", f"The faster of {_KAFKA} and 4.4.0"
 
 
 def _crash(page):

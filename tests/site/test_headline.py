@@ -24,7 +24,7 @@ def test_a_wait_counts_every_client_and_cluster():
         "# What applications wait for\n| Case |\n|---|\n"
         "| A call, ms | Java | | 9.0 | | 2.0 |\n| | aiokafka | | 3.0 | | 0.5 |\n| Errors | Java | 0 | | 0 | |\n"
     )
-    assert "| A call | 2.5 times as fast | 0.5 |" in headline(waits + PUBLISHED)
+    assert "| A call | 2.5 times as fast | 0.5 times |" in headline(waits + PUBLISHED)
 
 
 def test_figures_from_two_machines_are_refused():
