@@ -47,7 +47,7 @@ def explain(error: BaseException, config: KafkaConfig, zookeeper_directory: Path
         case AuthenticationFailedError():
             return f"{error}; check this broker's ZooKeeper credentials"
         case BrokerIdInUseError():
-            return f"{error}; stop the other broker, or set a unique broker.id"
+            return f"{str(error).removesuffix('.')}; stop the other broker, or set a unique broker.id"
         case StoredConfigError():
             return f"{error}; {error.remedy(config.get_str(_CONNECT), zookeeper_directory)}"
         case ConfigError():

@@ -33,8 +33,12 @@ def block(language):
 
 def follow(step, hosts):
     print(f"step {step}", flush=True)
-    for host in hosts if "**On each machine" in STEPS[step] else hosts[:1]:
-        for line in re.findall(r"^    (.*)", STEPS[step], re.MULTILINE):
+    type_commands(STEPS[step], hosts)
+
+
+def type_commands(text, hosts):
+    for host in hosts if "**On each machine" in text else hosts[:1]:
+        for line in re.findall(r"^    (.*)", text, re.MULTILINE):
             host.type(line)
 
 
@@ -138,6 +142,7 @@ def check_refusals(hosts, settings):
 
 
 def renew_and_restart(hosts, application, prometheus):
+    assert "already trusts" in hosts[0].shell("bash $FILES/certificates.sh /root/forgotten $ADDRESS 2>&1 || true")
     follow(3, hosts)
     follow(4, hosts)
     for host in hosts:
@@ -152,20 +157,11 @@ def renew_and_restart(hosts, application, prometheus):
 
 def restore(hosts):
     hosts[0].type("systemctl start zookeeper-backup")
-    for number, host in enumerate(hosts):
-        host.systemctl("stop", f"odradek@{number}")
-    for host in hosts:
-        host.type("systemctl stop zookeeper")
-        host.type("mv /var/lib/zookeeper /var/lib/zookeeper.old")
-        run("cp", "-a", hosts[0].root / "backup/zookeeper", host.root / "var/lib")
-        host.type(re.search("`(echo .*?)`", STEPS[10])[1])
-    for host in hosts:
-        host.type("systemctl start zookeeper")
-    for host in hosts:
-        await_zookeeper(host)
-    hosts[0].type("odradek cluster mark-restored --zookeeper-config /etc/odradek/0.properties")
-    for host in hosts:
-        host.type("systemctl start odradek@$ID")
+    for text in re.split(r"(?=\*\*On )", PAGE.partition("## Restoring the ensemble")[2])[1:]:
+        if "prints a role" in text:
+            await_zookeeper(hosts[0])
+        type_commands(text, hosts)
+    assert all((host.root / "var/lib/zookeeper/version-2.~1~").is_dir() for host in hosts)
     hosts[0].type(HEALTH)
 
 

@@ -8,6 +8,10 @@ cd "$1"
 shift
 new_key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes)
 if [ ! -e ca.pem ] && [ ! -e ca.key ]; then
+    if [ -e /etc/odradek/ca.pem ]; then
+        echo "This machine already trusts a CA, which $PWD lacks. Put that CA's files back there." >&2
+        exit 1
+    fi
     openssl req -x509 "${new_key[@]}" -days 3650 -subj "/CN=Odradek CA" \
         -addext keyUsage=critical,keyCertSign,cRLSign -keyout ca.key -out ca.pem
 fi
