@@ -200,8 +200,8 @@ def _check_column(schema: Schema, column: pa.DataType, message: str | None) -> N
     if schema.kind != JSON and (narrow := narrow_fields(write, column)):
         logger.warning(
             "schema %s is narrower than the column: %s. A value that does not fit cannot be written. If such values "
-            "can occur, upgrade the readers and register a wider type with schema=, use a new field, or convert them "
-            "with cast() or date_trunc()",
+            "can occur, use a new field, convert them with cast() or date_trunc(), or upgrade the readers and register "
+            "a wider type with schema= and register=True. Never change a field's scale or time unit",
             schema.id,
             ", ".join(f"field {path!r} is {name}" if path else f"it is {name}" for path, name in narrow.items()),
         )
