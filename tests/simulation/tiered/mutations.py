@@ -29,7 +29,9 @@ from odradek.log._remote import (
 from odradek.log._remote.batches import NO_PRODUCERS
 from odradek.log._remote.layout import base_offset_of, writer_epoch
 from odradek.log._remote.store import StoreError
-from odradek.log.files import checkpoint
+from odradek.log.files.handles import file_names
+from odradek.log.files.names import segment_bases
+from odradek.log.management import loader
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch
 from tests.simulation.real.run import freeze_modules
@@ -131,7 +133,7 @@ def a_commit_without_a_response_counts_as_failed(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.JUSTIFIED_START)
 def a_restart_takes_the_local_start_for_the_log_start(patch: Patch) -> None:
-    patch.setattr(checkpoint, "_parse_start", lambda fields: 1 << 40)
+    patch.setattr(loader, "_read_start", lambda directory: min(segment_bases(file_names(directory)), default=None))
 
 
 @MUTATIONS.add(Invariant.JUSTIFIED_START)
