@@ -149,7 +149,9 @@ def test_an_interrupted_restore_takes_no_records_and_can_be_run_again(
     with monkeypatch.context() as patch:
         patch.setattr(*step, interrupted)
         assert "interrupted" in restore(place.topic).err
-    assert produce(new, place.topic)[0] == ErrorCode.MESSAGE_TOO_LARGE
+    adopting = ErrorCode.NOT_LEADER_OR_FOLLOWER  # while the leader takes over the store's records
+    answer = eventually(lambda: (found := produce(new, place.topic))[0] != adopting and found)
+    assert answer[0] == ErrorCode.MESSAGE_TOO_LARGE
     first, second = restore(place.topic), restore(place.topic)
     assert (first.code, second.code, first.out) == (0, 0, second.out), first.err + second.err
     assert rows(new, place.topic, True) == history.rows(0, history.end, True)
