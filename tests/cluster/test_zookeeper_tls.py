@@ -110,13 +110,13 @@ def test_a_name_that_the_certificate_lacks(authority: Authority, tmp_path: Path)
     try:
         strange.wait_until_ready(CLOCK)
         trusting = {**ENABLED, "zookeeper.ssl.truststore.location": str(authority.pem_file(tmp_path / "ca.pem"))}
+        made = session(strange.secure, {**trusting, "zookeeper.ssl.endpoint.identification.algorithm": ""})
+        made.start()  # a JVM's first handshake can outlast the short timeout below
+        made.close()
         with pytest.raises(
             ConnectTimeoutError, match=r"cannot verify the certificate of ZooKeeper on \S+: .*127\.0\.0\.1"
         ):
             session(strange.secure, trusting, timeout_ms=2_000).start()
-        made = session(strange.secure, {**trusting, "zookeeper.ssl.endpoint.identification.algorithm": ""})
-        made.start()
-        made.close()
     finally:
         strange.stop()
 
