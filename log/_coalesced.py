@@ -27,6 +27,8 @@ class Coalesced:
             finally:
                 with self._lock:
                     is_wanted = self._is_wanted.pop(key)
+                    if not self._is_wanted:
+                        self._is_wanted = {}  # a dictionary keeps the size that thousands of new logs have given it
                 if is_wanted:
                     self.request(key, write, submit)
 
