@@ -20,7 +20,7 @@ def test_help_names_the_commands() -> None:
 @pytest.mark.parametrize("target", TARGETS)
 def test_the_command_exists(target: str) -> None:
     done = subprocess.run(
-        ["make", "--dry-run", target], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False
+        ["make", "--dry-run", target, "WITH="], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False
     )
     assert done.returncode == 0, done.stderr
     assert "Nothing to be done" not in done.stdout
