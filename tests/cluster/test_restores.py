@@ -16,7 +16,6 @@ from tests.support.polling import eventually
 from tests.support.replication import log_content, read_back, seen_partitions, wait_in_sync
 from tests.support.zookeeper import zookeeper_client
 
-pytestmark = pytest.mark.long
 NOTHING_SET_ASIDE = [([], 0)] * 3
 
 
