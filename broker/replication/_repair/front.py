@@ -35,12 +35,12 @@ def pass_lost_front(partition: Partition, log: PartitionLog, copies: Copies) -> 
     if copies.unreached or not (is_tiered or log.env.may_expire(log.topic_partition)):
         return  # as for retention, the store may know the topic as tiered
     own, committed, others = stored_from(log), log.high_watermark, tuple(each.stored_from for each in copies.replicas)
-    asks_store = is_tiered and min(own, committed, *others) > old  # its outage must not hold up a repair
-    is_in_store = asks_store and remote_tier_of(partition.environment.remote_tier).has_records(log)
+    answers = events.CopiesAnswered(own, others, committed, is_in_store=False)
+    if is_tiered and answers.gone_below > old:  # an outage of the store must not hold up any other repair
+        answers = answers._replace(is_in_store=remote_tier_of(partition.environment.remote_tier).has_records(log))
     with partition.lock:
         if log.high_watermark < committed or log.recorded_start != old:
             return  # the answers are out of date
-        answers = events.CopiesAnswered(own, others, committed, is_in_store)
         effects = log.change_start(answers, "no copy has the earlier segments")
         if (start := log.recorded_start) == old:
             return

@@ -80,6 +80,11 @@ class CopiesAnswered(NamedTuple):
     high_watermark: int
     is_in_store: bool
 
+    @property
+    def gone_below(self) -> int:
+        """No replica has the files below this offset, and their records were committed."""
+        return min(self.stored_from, self.high_watermark, *self.others_from)
+
 
 class Assigned(NamedTuple):
     """A program has set a released attribute of the log. No broker does so."""

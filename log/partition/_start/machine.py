@@ -111,7 +111,7 @@ def _place(start: Start, placed: events.Placed) -> Step:
 
 
 def _hear_copies(start: Start, heard: events.CopiesAnswered) -> Step:
-    gone_below = min(heard.stored_from, heard.high_watermark, *heard.others_from)
+    gone_below = heard.gone_below
     if gone_below <= start.recorded or heard.is_in_store:
         return Step(start._replace(has_local_front=start.has_local_front and heard.high_watermark < heard.stored_from))
     return _pass(start, gone_below).also(Effect.WARN_OF_LOSS if gone_below > start.inherited else Effect.NONE)
