@@ -22,6 +22,7 @@ from tests.support.machines import STEP, Machine
 from tests.support.paths import ROOT
 from tests.support.platforms import linux_only
 from tests.support.polling import TIMEOUT_S, eventually
+from tests.support.suspend import suspend
 
 PARTITIONS = 6
 
@@ -168,10 +169,10 @@ def test_silent_processes_are_not_killed_and_fail_the_liveness_only_together(mak
     machine.settings |= {"odradek.stuck.thread.timeout.ms": 3000, "zookeeper.session.timeout.ms": 30_000}
     machine.start(2)
     pids = machine.pids
-    os.kill(pids[0], signal.SIGSTOP)
+    suspend(pids[0])
     eventually(lambda: machine.probe("ready") == 503)
     eventually(lambda: machine.probe("live") == 200)
-    os.kill(pids[1001], signal.SIGSTOP)
+    suspend(pids[1001])
     eventually(lambda: machine.probe("live") == 503)
     for pid in pids.values():
         os.kill(pid, signal.SIGCONT)
