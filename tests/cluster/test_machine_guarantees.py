@@ -58,7 +58,9 @@ class Orders:
 
     def reassign(self, *replicas):
         topic = ReassignableTopic(name="orders", partitions=[ReassignablePartition(replicas=list(replicas))])
-        assert not self.call(0, AlterPartitionReassignmentsRequest(topics=[topic]), 0).error_code
+        with ClusterClient(self.address, "test", CLOCK) as client:
+            response = client.call_controller(AlterPartitionReassignmentsRequest(topics=[topic]), max_version=0)
+        assert not response.error_code
 
     def write(self):
         value = b"%d" % len(self.acknowledged)
