@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
+import sys
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -38,9 +39,10 @@ class Contact:
         _reached.discard(self.servers)
 
     def _file(self) -> Path | None:
-        from pyspark import TaskContext
-
-        task, directory = TaskContext.get(), os.environ.get("SPARK_LOCAL_DIRS", "").partition(",")[0]
+        # Every task has imported PySpark, whereas a command may run where it is not installed.
+        tasks = getattr(sys.modules.get("pyspark"), "TaskContext", None)
+        task = None if tasks is None else tasks.get()
+        directory = os.environ.get("SPARK_LOCAL_DIRS", "").partition(",")[0]
         if task is None or not directory:
             return None
         name = ascii((self.servers, task.getLocalProperty("spark.jobGroup.id")))
