@@ -23,7 +23,7 @@ logger = logging.getLogger("broker.replication.follower.fetcher")
 
 def is_questionable(log: PartitionLog) -> bool:
     """Whether the log may lack records before its start, which only a leader can tell."""
-    return bool(log.start.hidden)
+    return log.recorded_start < log.log_start_offset
 
 
 def epoch_to_compare(log: PartitionLog) -> int | None:
