@@ -71,6 +71,7 @@ LONG_SUITES = {
     "odradek/cli/": "clients operations",
     "odradek/_registry/ odradek/schemas/ odradek/cli/_schemas/": "registry",
     "spark_jobs/ odradek/schemas/": "spark spark-tables spark-versions",
+    "spark_jobs/": "clients",
     "docker/ odradek/container/": "container docker migration",
     "README.md docs/ docker/monitoring/": "operations site",
     "pyproject.toml hatch_build.py _odradek_aliases.py tests/constraints.txt": "dependencies installation",
