@@ -81,7 +81,7 @@ def test_a_power_failure_during_a_move_between_siblings_loses_nothing(machines):
     orders = Orders(first, [0, 1, 2])
     second.stop()
     orders.wait_isr(0, 2)
-    orders.reassign(SIBLING, 1, 2)
+    orders.reassign(1, SIBLING, 2)  # the preferred replica is down, so the leader stays during the writes
     orders.wait_isr(0, SIBLING, 2)
     assert not any(orders.write() for _ in range(20))
 
