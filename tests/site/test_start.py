@@ -121,7 +121,7 @@ def test_the_readme_reads_a_greeting_with_spark(tmp_path):
     [program] = blocks("../../README.md", "python")
     commands = re.findall(r"^    (export .*|.*odradek .* greetings)$", (ROOT / "README.md").read_text(), re.MULTILINE)
     with Cluster(brokers=3, data_dir=tmp_path / "data") as cluster:
-        run([], tmp_path, "\n".join(commands).replace("127.0.0.1:9092", cluster.bootstrap_servers))
+        run([], tmp_path, "\n".join(commands).replace(ADDRESS, cluster.bootstrap_servers))
         program = program.replace(ADDRESS, cluster.bootstrap_servers)
         assert "|hello|" in run([sys.executable, "-c", program], tmp_path, SPARK_LOCAL_IP="127.0.0.1")
 
