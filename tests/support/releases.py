@@ -31,6 +31,8 @@ SEALED_RELEASE = "3dfb127"
 STOPS_RELEASE = "88e100b"
 # The first with processes and machines, and with log starts in ZooKeeper.
 MACHINES_RELEASE = "bee8153"
+# The first with `.odradek_session`.
+SESSIONS_RELEASE = "11d0706"
 RELEASES = [
     JAVA_RELEASE,
     EMBEDDED_RELEASE,
@@ -39,6 +41,7 @@ RELEASES = [
     SEALED_RELEASE,
     STOPS_RELEASE,
     MACHINES_RELEASE,
+    SESSIONS_RELEASE,
 ]
 FIXTURES = GOLDEN / "releases"
 
