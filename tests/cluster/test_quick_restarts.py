@@ -22,7 +22,7 @@ from tests.support.machines import Machine
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.release_data import read
-from tests.support.releases import RELEASES, run_from, source_of
+from tests.support.releases import RELEASES, SESSIONS_RELEASE, run_from, since, source_of
 
 pytestmark = linux_only("the boot id")
 HELD_BACK = "has crashed twice within a minute"
@@ -93,7 +93,20 @@ def test_a_restarted_container(tmp_path, processes):
         container.kill()
 
 
-@pytest.mark.parametrize("other", ["kafka", *RELEASES])
+@pytest.mark.parametrize("release", since(SESSIONS_RELEASE))
+def test_a_note_counts_after_a_rollback_and_after_an_upgrade(make_cluster, tmp_path, release):
+    cluster = make_cluster(["odradek"] * 2, settings=LONG_SESSION)
+    (rolled_back, upgraded), source = cluster.brokers, source_of(release, tmp_path / "source")
+    upgraded.stop()
+    run_from(upgraded, source)
+    upgraded.start()
+    cluster.wait_ready()
+    run_from(rolled_back, source)
+    run_from(upgraded, ROOT)
+    restart_quickly(cluster, rolled_back, upgraded)
+
+
+@pytest.mark.parametrize("other", ["kafka", *RELEASES[: RELEASES.index(SESSIONS_RELEASE)]])
 def test_kafka_and_earlier_releases_open_a_directory_with_a_note(make_cluster, tmp_path, other):
     cluster = make_cluster(["odradek"], settings={**WITHOUT_KAFKA4, "zookeeper.session.timeout.ms": "6000"})
     (broker,), topic, written = cluster.brokers, cluster.create_topic(), []
