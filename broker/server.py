@@ -317,7 +317,8 @@ class BrokerServer:
 
     def _make_metadata_cache(self) -> None:
         broker_id, cluster_id = self.context.broker_id, self.context.cluster_id
-        cache = self.context.metadata_cache = MetadataCache(broker_id)
+        note_deletions = partial(self.context.holds.deletions.note, self.clock)
+        cache = self.context.metadata_cache = MetadataCache(broker_id, note_deletions)
         self.health.add("metadata", metadata_check(cache))
         register_server_gauges(
             self.metrics, broker_id=broker_id, cluster_id=cluster_id, cache=cache, started_ms=self._started_ms

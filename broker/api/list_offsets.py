@@ -102,13 +102,13 @@ def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse | None:
 
 
 def _is_held(call: Call[ListOffsetsRequest]) -> bool:
-    """A client may have learned of a new partition before its leader has."""
-    cache = call.broker.metadata_cache
+    """A client may have learned of a new partition before its leader has. Nothing waits for a deleted topic."""
+    cache, deletions = call.broker.metadata_cache, call.broker.holds.deletions
     unknown = {
         topic.name: each.partition_index
         for topic in call.request.topics
         for each in topic.partitions
-        if not is_known(cache.snapshot, topic.name, each.partition_index)
+        if not is_known(cache.snapshot, topic.name, each.partition_index) and deletions.time_ns(topic.name) is None
     }
     is_allowed = all(may(call, Operation.DESCRIBE, ResourceType.TOPIC, name, explicit=False) for name in unknown)
     return is_allowed and holds_for_news(call.broker, call.raw, unknown.items())

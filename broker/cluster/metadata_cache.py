@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
@@ -92,7 +92,11 @@ class MetadataSnapshot:
 class MetadataCache:
     """Holds the current snapshot. Reading `snapshot` is lock-free, one attribute; updates are serialised by a lock."""
 
-    def __init__(self, broker_id: int) -> None:
+    def __init__(
+        self, broker_id: int, on_layout: Callable[[MetadataSnapshot, MetadataSnapshot], None] = lambda old, new: None
+    ) -> None:
+        """`on_layout` is called under the lock, just before a snapshot with other topics replaces the current one."""
+        self._on_layout = on_layout
         self.broker_id = broker_id
         self.snapshot = MetadataSnapshot()
         self.encoded_topics = EncodedTopics()
@@ -138,7 +142,12 @@ class MetadataCache:
                     gone[name] = set(numbers)
                 elif missing := numbers - znode.assignment.keys():
                     gone[name] = missing
-            self.snapshot = self._without_provisional(gone)
+            self._publish(self._without_provisional(gone))
+
+    def _publish(self, snapshot: MetadataSnapshot) -> None:
+        if snapshot.layout_version != self.snapshot.layout_version:
+            self._on_layout(self.snapshot, snapshot)
+        self.snapshot = snapshot
 
     def provisional_topics(self) -> list[str]:
         """The topics with a partition that no controller has described yet."""
@@ -185,7 +194,7 @@ class MetadataCache:
                 left = dict(old.topics)
                 for name in gone:
                     del left[name]
-                self.snapshot = _with_topics(old, left, old.topic_ids)
+                self._publish(_with_topics(old, left, old.topic_ids))
             return [TopicPartition(name, index) for name in gone for index in topics[name]]
 
     def contains(self, topic: str, partition: int) -> bool:
@@ -258,8 +267,8 @@ class MetadataCache:
             )
             layout_version = old.layout_version + changed
             standings = _merge_standings(old._standings, states, deleted)
-            self.snapshot = MetadataSnapshot(
-                brokers, topics, ids, names, request.controller_id, layout_version, standings
+            self._publish(
+                MetadataSnapshot(brokers, topics, ids, names, request.controller_id, layout_version, standings)
             )
             if self._provisional:
                 self._settle((state.topic_name, state.partition_index) for state in states)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.topics._internal_settings import creation_settings
@@ -22,6 +23,16 @@ logger = logging.getLogger("broker.topics.auto_topic_creation")
 
 _OF_THE_MOMENT = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.UNKNOWN_SERVER_ERROR)
 """Failures that may be of this broker alone: it has not been told of the others, or ZooKeeper is away."""
+
+
+@dataclass(slots=True)
+class _Creation:
+    """All who ask for a topic during one attempt share this. Lock-free: only the attempt's thread writes it."""
+
+    is_under_way: bool = True
+    """This turns False if the attempt fails, or finds a topic that is being deleted."""
+    is_new: bool = False
+    """The attempt has written the topic."""
 
 
 class AutoTopicCreation:
@@ -40,7 +51,7 @@ class AutoTopicCreation:
         self._admin = admin
         self._is_controller = is_controller
         self._lock = threading.Lock()
-        self._in_flight: set[str] = set()
+        self._in_flight: dict[str, _Creation] = {}
         self._failures = News(clock)
 
     def create(
@@ -52,32 +63,35 @@ class AutoTopicCreation:
         """
         results: dict[str, ErrorCode] = {}
         for name in topics:
-            if topic_name_fault(name) is not None:
-                results[name] = ErrorCode.INVALID_TOPIC_EXCEPTION
-                continue
-            with self._lock:
-                busy = name in self._in_flight
-                self._in_flight.add(name)
-            if busy:
-                on_begun(name, False)
-                results[name] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-                continue
-            try:
-                results[name] = self._create(name, charge, on_begun)
-            finally:
-                with self._lock:
-                    self._in_flight.discard(name)
+            results[name], creation = self.begin(name, charge)
+            if creation.is_under_way:
+                on_begun(name, creation.is_new and results[name] is ErrorCode.LEADER_NOT_AVAILABLE)
         return results
 
-    def _create(self, name: str, charge: Charge, on_begun: Callable[[str, bool], None]) -> ErrorCode:
+    def begin(self, name: str, charge: Charge = free) -> tuple[ErrorCode, _Creation]:
+        """`create` for one topic. It also returns the creation that this call has begun or found."""
+        if topic_name_fault(name) is not None:
+            return ErrorCode.INVALID_TOPIC_EXCEPTION, _Creation(is_under_way=False)
+        with self._lock:
+            if name in self._in_flight:
+                return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, self._in_flight[name]
+            creation = self._in_flight[name] = _Creation()
+        try:
+            return self._create(name, charge, creation), creation
+        finally:
+            with self._lock:
+                del self._in_flight[name]
+
+    def _create(self, name: str, charge: Charge, creation: _Creation) -> ErrorCode:
         partitions, factor, configs = creation_settings(name, self._config)
         try:
             self._admin.create_topic(name, partitions, factor, configs, charge=charge)
         except Exception as error:
             code, message = error_of(error)
             if code is ErrorCode.TOPIC_ALREADY_EXISTS:
-                on_begun(name, False)
+                creation.is_under_way = self._admin.is_to_stay(name)
                 return ErrorCode.LEADER_NOT_AVAILABLE
+            creation.is_under_way = False
             # Clients that wait for the topic ask again and again.
             if self._failures.is_new(name, (code, message)):
                 if code is ErrorCode.UNKNOWN_SERVER_ERROR:
@@ -89,5 +103,5 @@ class AutoTopicCreation:
                 return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             return code
         self._failures.is_over(name)
-        on_begun(name, True)
+        creation.is_new = True
         return ErrorCode.LEADER_NOT_AVAILABLE

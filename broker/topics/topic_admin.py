@@ -242,6 +242,13 @@ class TopicAdmin:
         logger.info("created topic %s with %d partitions: %s", name, len(assignment), dict(assignment))
         return topic_id, assignment
 
+    def is_to_stay(self, name: str) -> bool:
+        """Whether ZooKeeper confirms that the topic exists and is not marked for deletion."""
+        try:
+            return not self._zk_admin.is_deleted(name)
+        except ZkError:
+            return False
+
     def _place(self, name: str, num_partitions: int, replication_factor: int) -> Mapping[int, Sequence[int]]:
         brokers = {broker.id: broker.rack for broker in self._metadata_cache.snapshot.brokers.values()}
         partitions = self._config.get_int("num.partitions") if num_partitions == _DEFAULT else num_partitions

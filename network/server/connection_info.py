@@ -41,6 +41,7 @@ class ConnectionInfo:
         "is_closing",
         "listener_name",
         "on_close",
+        "opened_ns",
         "patience_ms",
         "principal",
         "privileged",
@@ -71,6 +72,8 @@ class ConnectionInfo:
         self.provisional: Callable[[], bool] | None = None
         self.on_close: Callable[[str], None] | None = None
         """Called with `id` when the connection has closed, on the processor's thread; must not block."""
+        self.opened_ns = 0
+        """When the connection was accepted, by the monotonic clock."""
         self.is_closing = False
         self.expired_holds_ms: tuple[int, ...] = ()
         """The broker notes here when it last held requests of this connection in vain."""

@@ -211,7 +211,7 @@ class Request:
         self.responder.respond(self, CLOSE_CONNECTION, None)
 
     def close_later(self, delay_ms: int) -> None:
-        """Have the connection closed after it has been served for this long. This must precede the response."""
+        """Serve what arrives within this time, and then close the connection. This must precede the response."""
         self.connection.is_closing = True
         self.responder.respond(self, _CLOSE_LATER, delay_ms)
 

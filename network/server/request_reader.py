@@ -230,7 +230,7 @@ class RequestReader(Admission):
         """Whether the transport has bytes that the socket no longer announces, and they may be read now."""
         if connection.closed or connection.mute_state != NOT_MUTED or connection.hold or connection.ahead is not None:
             return False
-        return connection.transport.handshake_done and connection.transport.pending()
+        return connection.transport.handshake_done and connection.has_input()
 
     def _take(self, connection: ServerConnection, count: int) -> None:
         """Take the bytes just read: a whole small request, several, or the beginning of a large one."""

@@ -161,7 +161,7 @@ class ResponseWriter:
                 if sent == len(frame):
                     sent_requests.append(request)
                     connection.request = None
-                    has_input = connection.buffers_input and connection.transport.pending()
+                    has_input = connection.buffers_input and connection.has_input()
                     if connection.reading and connection.ahead is None and not has_input:
                         connection.mute_state = NOT_MUTED
                     else:
@@ -217,8 +217,7 @@ class ResponseWriter:
             elif kind == _AGAIN:
                 self.dispatch(request)
             elif kind == _CLOSE_LATER:
-                close = partial(self._table.close, connection, "closed for an earlier request", logging.DEBUG)
-                self._table.loop.call_later(payload / 1000, close)
+                self._table.loop.call_later(payload / 1000, self._end_input, connection)
             elif connection.request is not request:
                 self._drop(request, kind, payload)
             elif kind == NO_OP:
@@ -346,11 +345,18 @@ class ResponseWriter:
         state = connection.mute_state = ANSWERED[connection.mute_state]
         if connection.in_service or state != NOT_MUTED:
             return
-        if connection.ahead is not None or (connection.buffers_input and connection.transport.pending()):
+        if connection.ahead is not None or (connection.buffers_input and connection.has_input()):
             # Not from here: this may run inside the handler of another connection's request.
             self._table.loop.call_soon(self.resume, connection)
         elif not connection.reading and not connection.hold:
             self._table.start_reading(connection)
+
+    def _end_input(self, connection: ServerConnection) -> None:
+        if connection.is_lent:  # another thread uses its transport
+            self._table.close(connection, "closed for an earlier request", logging.DEBUG)
+        elif not connection.closed:
+            connection.end_input()
+            self.resume(connection)
 
     def _throttle_ended(self, connection: ServerConnection) -> None:
         connection.throttle = None

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from io import BytesIO
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.network.server.mute import NOT_MUTED
@@ -21,6 +23,9 @@ HOLD_MEMORY: Final = 1  # the memory pool is empty
 HOLD_OUTPUT: Final = 2  # the peer is slow to take its answers
 HOLD_CLOSING: Final = 4  # it is closed as soon as its last answer is out
 HOLD_DRAINING: Final = 8  # the server stops
+
+_ARRIVED_BYTES: Final = 8 << 20
+"""More than a socket's receive buffer holds by default. It ends the reading of a peer that keeps sending."""
 
 
 class KnownHeader(NamedTuple):
@@ -52,6 +57,7 @@ class ServerConnection:
         "closed",
         "fd",
         "filled",
+        "has_input",
         "hold",
         "in_service",
         "info",
@@ -76,6 +82,7 @@ class ServerConnection:
         self.info = info
         self.transport = transport
         self.buffers_input = transport.buffers_input
+        self.has_input = transport.pending
         self.recv_into = transport.recv_into
         self.send = transport.send
         self.fd = transport.fileno()
@@ -83,7 +90,7 @@ class ServerConnection:
         self.authenticator: Authenticator | None = None
         self.mute_state = NOT_MUTED
         self.hold = 0
-        self.last_active_ns = now_ns
+        self.last_active_ns = info.opened_ns = now_ns
         # Input: bytes that came together with an earlier request, fewer than four bytes of a size, or a part of a body.
         self.ahead: memoryview | None = None
         self.ahead_at = 0
@@ -104,3 +111,12 @@ class ServerConnection:
         self.reading = False  # registered with the loop
         self.writing = False
         self.closed = False
+
+    def end_input(self) -> None:
+        """From now on it reads as if the peer had closed it after the bytes that have arrived."""
+        arrived, piece = BytesIO(), memoryview(bytearray(64 << 10))
+        with suppress(OSError):
+            while arrived.tell() < _ARRIVED_BYTES and (count := self.recv_into(piece)):
+                arrived.write(piece[:count])
+        arrived.seek(0)
+        self.recv_into, self.buffers_input, self.has_input = arrived.readinto, True, lambda: True

@@ -1,4 +1,4 @@
-"""Idempotent producers of each client library, with few retries and short timeouts.
+"""Producers of each client library, with few retries and short timeouts. Those that retry are idempotent.
 
 Each is a context manager that yields `send(topic, partition, values)`. That sends one batch for each value, without
 waiting in between, and returns the names of the errors once all have been acknowledged or given up.
@@ -39,7 +39,7 @@ class Jvm:
     def producer(self, bootstrap, retries, in_flight):
         settings = {
             "bootstrap.servers": bootstrap,
-            "enable.idempotence": "true",
+            "enable.idempotence": retries > 0,
             "retries": retries,
             "max.in.flight.requests.per.connection": in_flight,
             "batch.size": 0,
@@ -83,7 +83,7 @@ def running_jvm(log_file):
 def librdkafka(bootstrap, retries, in_flight):
     settings = {
         "bootstrap.servers": bootstrap,
-        "enable.idempotence": True,
+        "enable.idempotence": retries > 0,
         "retries": retries,
         "max.in.flight": in_flight,
         "batch.num.messages": 1,
@@ -115,7 +115,7 @@ def librdkafka(bootstrap, retries, in_flight):
 def kafkapython(bootstrap, retries, in_flight):
     producer = kafka_python.KafkaProducer(
         bootstrap_servers=bootstrap.split(","),
-        enable_idempotence=True,
+        enable_idempotence=retries > 0,
         retries=retries,
         max_in_flight_requests_per_connection=in_flight,
         batch_size=1,

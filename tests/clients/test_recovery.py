@@ -20,6 +20,7 @@ from tests.support.wire import fresh_name
 pytestmark = pytest.mark.long
 
 BURST = ["a", "b", "c"]
+RETRIES = {"Java": (0, 1, 2), "librdkafka": (0, 2), "kafka-python": (0, 3)}
 RECOVERY_MS = 30_000
 SETTINGS = {"auto.create.topics.enable": "false", "auto.leader.rebalance.enable": "false"}
 
@@ -121,19 +122,23 @@ def added_partitions(cluster, writers):
 
 
 @pytest.fixture(scope="module")
-def clients(tmp_path_factory):
+def libraries(tmp_path_factory):
     with impatient_producers.running_jvm(tmp_path_factory.mktemp("java") / "producers.log") as jvm:
-        libraries = [
-            ("Java", jvm.producer, 1),
-            ("Java", jvm.producer, 2),
-            ("librdkafka", impatient_producers.librdkafka, 2),
-            ("kafka-python", impatient_producers.kafkapython, 3),
-        ]
-        yield {"aiokafka": impatient_producers.aio} | {
-            f"{name}, {retries} retries, {in_flight} in flight": partial(client, retries=retries, in_flight=in_flight)
-            for name, client, retries in libraries
-            for in_flight in (1, 5)
+        yield {
+            "Java": jvm.producer,
+            "librdkafka": impatient_producers.librdkafka,
+            "kafka-python": impatient_producers.kafkapython,
         }
+
+
+@pytest.fixture(scope="module")
+def clients(libraries):
+    return {"aiokafka": impatient_producers.aio} | {
+        f"{name}, {retries} retries, {in_flight} in flight": partial(client, retries=retries, in_flight=in_flight)
+        for name, client in libraries.items()
+        for retries in RETRIES[name]
+        for in_flight in (1, 5)
+    }
 
 
 @pytest.fixture(scope="module")
@@ -177,3 +182,17 @@ def test_no_client_recovers_only_on_kafka(stuck_after, clients, event):
     on_kafka = stuck_after(event, "kafka")
     assert len(on_kafka) < len(clients) / 2, "too few recover on Kafka for a comparison"
     assert {name: errors for name, errors in stuck_after(event, "odradek").items() if name not in on_kafka} == {}
+
+
+@pytest.mark.parametrize("library", RETRIES)
+def test_no_first_send_to_a_new_or_recreated_topic_needs_a_retry(make_cluster, libraries, library, monkeypatch):
+    """One broker announces the topic while its leader still creates the log. No timeout is short here."""
+    monkeypatch.setattr(impatient_producers, "REQUEST_TIMEOUT_MS", RECOVERY_MS // 2)
+    monkeypatch.setattr(impatient_producers, "DELIVERY_TIMEOUT_MS", RECOVERY_MS)
+    settings = {"auto.create.topics.enable": "true", "default.replication.factor": "1"}
+    cluster, topics = make_cluster(["odradek"] * 3, settings=settings), [fresh_name() for _ in range(15)]
+    for _ in ("new", "recreated"):
+        with libraries[library](cluster.bootstrap, retries=0, in_flight=5) as send:
+            assert [errors for topic in topics if (errors := send(topic, 0, BURST))] == []
+        for topic in topics:
+            cluster.delete_topic(topic)

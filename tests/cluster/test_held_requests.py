@@ -1,6 +1,7 @@
 """Real clients, with their default settings, where the broker waits instead of returning a retriable error."""
 
 import os
+import socket
 import time
 from types import SimpleNamespace
 
@@ -10,8 +11,10 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from odradek import Cluster
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from tests.support import wire
+from tests.support.paused import paused
 from tests.support.polling import TIMEOUT_S
 from tests.support.transactions import read_committed, values
 
@@ -73,3 +76,16 @@ def test_a_fault_hits_a_held_request_once(fault):
             SimpleNamespace(host=host, port=int(port)), InitProducerIdRequest(transactional_id=None), 4
         )
         assert (response.error_code, injected.hits) == (ErrorCode[fault.get("error", "NONE")], 1)
+
+
+def test_writes_that_have_arrived_behind_one_to_a_deleted_topic_are_stored(make_cluster):
+    """They take more than one read."""
+    cluster = make_cluster(["odradek"])
+    broker, deleted, other = cluster.brokers[0], cluster.create_topic(), cluster.create_topic()
+    requests = [wire.produce_request(each, wire.batch([bytes(1000)]), acks=0) for each in [deleted] + [other] * 70]
+    with socket.create_connection((broker.host, broker.port), TIMEOUT_S) as connection:
+        cluster.delete_topic(deleted)
+        with paused(broker):
+            connection.sendall(b"".join(encode_request(RequestHeader(0, 9, 1, "test"), each) for each in requests))
+        assert connection.recv(1) == b""
+    wire.wait_for_end(broker, other, 70)

@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.broker.config.change_listener import ConfigListener
+from odradek.broker.requests._holds.deletions import Deletions
 from odradek.broker.requests._holds.rounds import Rounds
 from odradek.network.server.request import Request
 from odradek.timer.purgatory import DelayedOperation, Purgatory
@@ -91,6 +92,7 @@ class Holds:
     def __init__(self) -> None:
         self.max_ms = 0
         self.rounds = Rounds()
+        self.deletions = Deletions()
         self.config_listeners: list[ConfigListener] = []
         self.named_topics: set[str] = set()
         """A controller has named these internal topics to this broker."""

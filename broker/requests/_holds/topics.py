@@ -1,8 +1,8 @@
-"""Holds for topics that this broker has just created, and for partitions that it has not been told of.
+"""Holds for topics that are being created, and for partitions that this broker has not been told of.
 
 The second kind is the only hold for which the broker knows of no work under way. Another broker may announce a new
 partition first. If the leader then refused a producer's first batch and accepted the second, the first would be lost
-(KAFKA-15591), and so would any batch with `acks=0`.
+(KAFKA-15591), and so would any batch with `acks=0` or of a producer that does not retry.
 """
 
 from __future__ import annotations
@@ -33,17 +33,22 @@ _MAX_NAME: Final = 249
 def create_and_hold(call: Call[Any], topics: Collection[str], charge: Charge = free) -> dict[str, ErrorCode] | None:
     """Create missing topics, once for each request. Returns their errors, or None if the request is held.
 
-    A topic that exists already may be in deletion, so Metadata waits only for those that it has created. The
-    controller describes a new topic when its partitions have their leaders.
+    It waits for any creation under way, whoever has begun it, but not for a deletion. The controller describes a new
+    topic when its partitions have their leaders.
     """
-    broker, begun = call.broker, dict[str, bool]()
+    broker, is_described = call.broker, call.broker.metadata_cache.contains_topic
     if (earlier := memo_of(call.raw)) is not None:
         return {name: earlier.get(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) for name in topics}
-    results = broker.auto_topic_creation.create(topics, charge, begun.__setitem__)
-    awaited = [name for name, is_own in begun.items() if is_own or call.header.api_key == ApiKey.FIND_COORDINATOR]
+    results, awaited = {}, {}
+    for name in topics:
+        results[name], creation = broker.auto_topic_creation.begin(name, charge)
+        if creation.is_under_way:
+            awaited[name] = creation
+    if len(awaited) < len(results):
+        broker.holds.wake(_CREATION)  # other requests may have joined an attempt that came to nothing
     if not awaited or call.throttle_time_ms:  # a client over its quota has to wait anyway
         return results
-    causes = {_CREATION: lambda: all(map(broker.metadata_cache.contains_topic, awaited))}
+    causes = {_CREATION: lambda: all(is_described(name) or not each.is_under_way for name, each in awaited.items())}
     return None if broker.holds.hold(call.raw, causes, memo=results) else results
 
 
@@ -57,7 +62,7 @@ def holds_for_news(broker: BrokerContext, request: Request, partitions: Iterable
     """Whether a request for these unknown partitions is held. It does not wait for those that cannot exist.
 
     One partition stands for its topic, since new ones are described together. Each API has its own keys, so a monitor
-    that asks for the offsets of a deleted topic does not suspend the holds of its next producers.
+    that asks for the offsets of a missing topic does not suspend the holds of its next producers.
     """
     causes = {
         (request.header.api_key, topic): partial(_is_known_now, broker.metadata_cache, topic, index)

@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING
 
 from odradek.broker.requests._holds.topics import holds_for_news, is_known
 from odradek.broker.requests._produce.admission import Produce
 from odradek.broker.requests._produce.routes import Routes
 from odradek.broker.requests._produce.wire import Parsed
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET
 from odradek.network.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
-
-_BASE_SEQUENCE: Final = slice(53, 57)
 
 
 def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce, parsed: Parsed) -> bool:
@@ -24,16 +21,23 @@ def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce
     unknown = [
         (key, index)
         for key, _, sent in topics
-        for index, records in sent.items()
-        if not is_known(routes.snapshot, key, index) and (produce.acks == 0 or _is_first(records))
+        for index in sent
+        if not is_known(routes.snapshot, key, index) and _may_come(broker, produce, key)
     ]
     if not unknown or _is_denied(broker, produce):
         return False
     return holds_for_news(broker, produce.request, unknown)
 
 
-def _is_first(records: Any) -> bool:
-    return len(records) >= HEADER_SIZE and records[MAGIC_OFFSET] == 2 and not any(records[_BASE_SEQUENCE])
+def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bool:
+    """A deleted id never returns, but a name may.
+
+    A producer with `acks=0` that was connected during the deletion goes on writing until its connection closes. Only
+    then does it ask for the topic, which may create it, so a hold would add to its losses.
+    """
+    if (deleted_ns := broker.holds.deletions.time_ns(topic)) is None:
+        return True
+    return isinstance(topic, str) and (produce.acks != 0 or produce.request.connection.opened_ns > deleted_ns)
 
 
 def _is_denied(broker: BrokerContext, produce: Produce) -> bool:

@@ -30,6 +30,7 @@ from odradek.network.server.request import Request
 Results = dict[TopicPartition, PartitionAppendResult]
 
 _NONE: Final = ErrorCode.NONE
+_UNKNOWN: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID})
 
 
 def respond_to_all(broker: BrokerContext, produces: Iterable[Produce]) -> None:
@@ -111,15 +112,19 @@ def _respond_by_codec(broker: BrokerContext, produce: Produce) -> None:
 def _close_for(call: Call[ProduceRequest], unsent: ProduceResponse) -> None:
     """Only a close tells the producer that a write with `acks=0` has failed.
 
-    After a hold, writes to other topics have queued up, and the close is delayed so that it does not discard them.
+    An unknown topic must not cost the writes to other topics, so those that have arrived are served first. After a
+    hold, more of them have queued up in the client, and the close is also delayed.
     """
-    request = call.raw
-    if not call.connection.is_closing:
-        if request.held is None:
-            call.close_connection(unsent)
-            return
-        request.close_later(call.broker.holds.max_ms)
+    request, hold_ms = call.raw, call.broker.holds.max_ms
     request.error_codes = request.spec.error_codes(unsent)
+    if not call.connection.is_closing:
+        if request.held is not None:
+            request.close_later(hold_ms)
+        elif hold_ms and _UNKNOWN.intersection(request.error_codes):
+            request.close_later(0)
+        else:
+            call.close_connection()
+            return
     call.respond(None)
 
 

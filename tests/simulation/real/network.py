@@ -251,6 +251,9 @@ class ServerEnd(Readable):
         self._received += data
         self.wake()
 
+    def pending(self) -> bool:
+        return False
+
     def recv_into(self, buffer: memoryview) -> int:
         if not self.is_readable:
             raise BlockingIOError

@@ -12,6 +12,7 @@ from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from odradek.network.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
+from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.end_txn import EndTxnRequest
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.incremental_alter_configs import (
@@ -29,6 +30,7 @@ from tests.simulation.real.history import History
 from tests.simulation.real.scripted_site import CONFIG, TP, Site
 from tests.simulation.tiered.run import import_tiering
 from tests.support import wire
+from tests.support.cluster import KAFKA4
 
 BOUND_MS, AT_ONCE_MS = 1_000, 100
 SETTINGS = {
@@ -74,6 +76,9 @@ class Holding(Site):
     def tell_the_leader_last(self):
         self.cluster.cut("broker-4", "broker-1")
         self.create_topic()
+
+    def delete_topic(self):
+        self.once(4, DeleteTopicsRequest(topic_names=[TP.topic], timeout_ms=AT_ONCE_MS), 5)
 
     def end_without_markers(self):
         """A transaction is committed, and a follower keeps its marker from being replicated."""
@@ -188,14 +193,80 @@ def test_only_one_creation_waits_while_the_controller_is_silent(site):
     assert not site.once(1, metadata("three"), 9).codes
 
 
-def test_a_leader_that_is_told_last_holds_only_what_would_be_lost(site):
+def test_a_leader_that_is_told_last_holds_every_request_for_the_topic(site):
     site.tell_the_leader_last()
-    held = [site.send(1, first_batch(), 9), site.send(1, LATEST, 7)]
-    assert site.send(1, first_batch(5), 9).codes == {E.UNKNOWN_TOPIC_OR_PARTITION}
-    assert site.send(1, metadata(TP.topic), 9).codes == {E.LEADER_NOT_AVAILABLE}
+    plain = wire.produce_request(TP.topic, wire.batch([b"a"]), acks=1)
+    held = [site.send(1, each, 7) for each in (first_batch(5), plain, LATEST, metadata(TP.topic))]
     site.cluster.heal()
-    assert [site.answer(each).codes for each in held] == [set(), set()]
+    assert [site.answer(each).codes for each in held] == [set()] * 4
     assert held[0].ms < BOUND_MS, "the followers have not backed off"
+
+
+def test_clients_that_ask_for_a_missing_topic_together_all_get_it(site):
+    sent = [site.send(broker, metadata("new"), 9, wait_ms=0) for broker in (1, 1, 1, 1, 2)]
+    assert not any(site.answer(each).codes for each in sent)
+
+
+def test_metadata_never_waits_for_a_deletion(site):
+    site.create_topic()
+    site.cluster.cut("broker-4", "broker-3")
+    site.delete_topic()
+    sent = [site.send(broker, metadata(TP.topic), 9, wait_ms=0) for broker in (1, 1, 1, 1, 2)]
+    assert all(site.answer(each).codes and each.ms < AT_ONCE_MS for each in sent)
+
+
+def test_only_a_writer_waits_for_a_deleted_name_and_only_once(site):
+    site.create_topic()
+    site.delete_topic()
+    answers = [site.once(1, each, 7) for each in (LATEST, first_batch(5), first_batch(5))]
+    assert all(each.codes == {E.UNKNOWN_TOPIC_OR_PARTITION} for each in answers)
+    assert [each.ms // AT_ONCE_MS for each in answers] == [0, 10, 0]
+
+
+@pytest.mark.parametrize("site", [KAFKA4], indirect=True)
+@pytest.mark.parametrize("is_recreated", [False, True])
+def test_nothing_waits_for_a_deleted_id(site, is_recreated):
+    site.create_topic()
+    request = first_batch()
+    request.topic_data[0].topic_id = site.once(4, metadata(TP.topic), 12).response.topics[0].topic_id
+    site.delete_topic()
+    if is_recreated:
+        site.create_topic()
+    assert site.send(1, request, 13).codes == {E.UNKNOWN_TOPIC_ID}
+
+
+def write_unacknowledged(connection, *topics):
+    for topic in topics:
+        connection.send_request(wire.produce_request(topic, wire.batch([b"a"]), acks=0), 9, answered=False)
+
+
+def test_an_unacknowledged_writer_learns_of_a_deletion_at_once(site):
+    def work(client):
+        connection = client.connection(1)
+        connection.call(LATEST, 7)
+        client.ask(4, DeleteTopicsRequest(topic_names=[TP.topic], timeout_ms=BOUND_MS), 5)
+        client.pause(AT_ONCE_MS)
+        write_unacknowledged(connection, TP.topic)
+        began = client.clock.monotonic_ms()
+        client.pause(AT_ONCE_MS)
+        try:
+            connection.call(LATEST, 7)
+        except ConnectionFailed:
+            return "closed", (client.clock.monotonic_ms() - began) // AT_ONCE_MS
+        return "open"
+
+    site.create_topic()
+    assert site.run(work) == ("closed", 1)
+
+
+def test_a_new_connection_waits_for_a_deleted_name_to_return(site):
+    site.create_topic()
+    site.delete_topic()
+    site.tell_the_leader_last()
+    site.run(lambda client: write_unacknowledged(client.connection(1), TP.topic) or client.pause(AT_ONCE_MS) or True)
+    site.cluster.heal()
+    site.cluster.runtime.run_for(BOUND_MS)
+    assert site.log(1).log_end_offset == 1
 
 
 def test_writers_to_a_missing_topic_wait_once(site):
@@ -219,8 +290,7 @@ def test_a_connection_waits_for_only_three_missing_topics(site):
 def test_unacknowledged_writes_behind_an_expired_hold_are_stored(site):
     def work(client):
         connection = client.connection(1)
-        for topic in ["missing", TP.topic] * 20:
-            connection.send_request(wire.produce_request(topic, wire.batch([b"a"]), acks=0), 9, answered=False)
+        write_unacknowledged(connection, *["missing", TP.topic] * 20)
         client.pause(3 * BOUND_MS)
         with pytest.raises(ConnectionFailed):
             connection.call(LATEST, 7)

@@ -1,0 +1,36 @@
+"""The topics that have left the metadata. They tell a deleted topic from one that is yet to be announced."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import Final
+
+from odradek.broker.cluster.metadata_cache import MetadataSnapshot
+from odradek.timer.clock import Clock
+
+MAX_ENTRIES: Final = 10_000
+"""Beyond this many names and ids the oldest are forgotten, and count as topics that were never known."""
+
+
+class Deletions:
+    """Lock-free: the metadata cache serializes `note`, and a reader makes one look-up."""
+
+    def __init__(self) -> None:
+        self._times_ns: OrderedDict[str | bytes, int] = OrderedDict()
+
+    def note(self, clock: Clock, old: MetadataSnapshot, new: MetadataSnapshot) -> None:
+        """Call this before any request can see `new`."""
+        times = self._times_ns
+        for topic in _only_in(new, old):
+            times.pop(topic, None)
+        times.update(dict.fromkeys(_only_in(old, new), clock.monotonic_ns()))
+        while len(times) > MAX_ENTRIES:
+            times.popitem(last=False)
+
+    def time_ns(self, topic: str | bytes) -> int | None:
+        """When the topic with this name or id was deleted, by the monotonic clock; None if it has returned."""
+        return self._times_ns.get(topic)
+
+
+def _only_in(one: MetadataSnapshot, other: MetadataSnapshot) -> list[str | bytes]:
+    return [*(one.topics.keys() - other.topics.keys()), *(one.topic_names.keys() - other.topic_names.keys())]

@@ -1,0 +1,24 @@
+"""What a broker remembers of deleted topics."""
+
+from odradek.broker.cluster.metadata_cache import MetadataSnapshot
+from odradek.broker.requests._holds.deletions import MAX_ENTRIES, Deletions
+from odradek.timer.clock import ManualClock
+
+
+def having(**ids):
+    return MetadataSnapshot(topics={name: {} for name in ids}, topic_names={each: name for name, each in ids.items()})
+
+
+def test_a_name_is_forgotten_when_it_returns_but_its_old_id_is_not():
+    clock, deletions = ManualClock(), Deletions()
+    deletions.note(clock, having(orders=b"old"), having())
+    assert deletions.time_ns("orders") == clock.monotonic_ns()
+    deletions.note(clock, having(), having(orders=b"new"))
+    assert [deletions.time_ns(each) for each in ("orders", b"new", b"old")] == [None, None, clock.monotonic_ns()]
+
+
+def test_the_oldest_deletions_are_forgotten():
+    clock, deletions, names = ManualClock(), Deletions(), [str(number) for number in range(MAX_ENTRIES)]
+    for name in names:
+        deletions.note(clock, having(**{name: name.encode()}), having())
+    assert [name for name in names if deletions.time_ns(name) is not None] == names[MAX_ENTRIES // 2 :]
