@@ -186,10 +186,10 @@ def test_no_client_recovers_only_on_kafka(stuck_after, clients, event):
 
 @pytest.mark.parametrize("library", RETRIES)
 def test_no_first_send_to_a_new_or_recreated_topic_needs_a_retry(make_cluster, libraries, library, monkeypatch):
-    """One broker announces the topic while its leader still creates the log. No timeout is short here."""
+    """One broker announces the topic while its leader still creates the logs. No timeout is short here."""
     monkeypatch.setattr(impatient_producers, "REQUEST_TIMEOUT_MS", RECOVERY_MS // 2)
     monkeypatch.setattr(impatient_producers, "DELIVERY_TIMEOUT_MS", RECOVERY_MS)
-    settings = {"auto.create.topics.enable": "true", "default.replication.factor": "1"}
+    settings = {"auto.create.topics.enable": "true", "num.partitions": "6"}
     cluster, topics = make_cluster(["odradek"] * 3, settings=settings), [fresh_name() for _ in range(15)]
     for _ in ("new", "recreated"):
         with libraries[library](cluster.bootstrap, retries=0, in_flight=5) as send:
