@@ -120,7 +120,7 @@ class DrivenConnection:
             max_request_bytes=100 << 20,
         )
         table.on_readable, table.on_writable = self._reader.on_readable, writer.on_writable
-        table.on_closed = lambda connection: None
+        table.on_closed = writer.forget
         writer.resume = self._reader.resume
         self._table = table
         self.broker = broker

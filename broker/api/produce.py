@@ -68,9 +68,9 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
 
 @api(ApiKey.PRODUCE, versions=(0, 13), kafka4_from=12, error_form=_error_form)
 def handle(call: Call[ProduceRequest]) -> None:
-    broker, routes, parsed = call.broker, Routes(call.broker), _parsed(call)
-    produce = admit(broker, routes, call.raw, parsed, _budget(call, _POOL_LOOP_BYTES), call)
-    if produce.failures and holds_for_partitions(broker, routes, produce, parsed):
+    broker, routes = call.broker, Routes(call.broker)
+    produce = admit(broker, routes, call.raw, _parsed(call), _budget(call, _POOL_LOOP_BYTES), call)
+    if produce.failures and holds_for_partitions(broker, routes, produce):
         return
 
     def proceed(converted: dict[TopicPartition, Any]) -> None:
@@ -100,10 +100,8 @@ def check_partitions(call: Call[ProduceRequest]) -> tuple[dict[TopicPartition, A
     parsed, no_work = _parsed(call), Budget(call.broker.clock.wall_ms(), loop_bytes_left=0, bytes_left=0)
     produce = admit(call.broker, Routes(call.broker), call.raw, parsed, no_work, call)
     call.raw.conversion = None
-    *_, topics = parsed
-    sent = {key: batches for key, _, batches in topics}
     return (
-        {route.tp: sent[topic.key][route.index] for topic in produce.topics for route in topic.batches},
+        {route.tp: topic.sent[route.index] for topic in produce.topics for route in topic.batches},
         {route.tp: result for route, result in produce.failures.items()},
         [route.tp for route in produce.transactional],
     )

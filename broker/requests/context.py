@@ -13,6 +13,7 @@ from odradek.broker.cluster.features import Features
 from odradek.broker.fetching.conversion_queue import ConversionQueue, RunConversion, run_at_once
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests._holds.purgatory import Holds
+from odradek.broker.requests._read_ahead import ReadAhead
 from odradek.broker.requests._subsystems import Administration, Authorization, Coordinators, Shares, Storage
 from odradek.broker.requests.start_gate import StartGate
 from odradek.controller.feature_levels import TIERED_STORAGE
@@ -78,6 +79,7 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         self.action_queue = ActionQueue()
         self.start_gate = StartGate()
         self.holds = Holds()
+        self.read_ahead = ReadAhead(1)
         self.stall_gate: Callable[[Any], bool] | None = None
         """Set only while a log directory keeps requests away. It gets each call, and says whether it has taken it."""
         self.workers = Workers(after_step=self.action_queue.run)

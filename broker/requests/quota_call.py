@@ -27,6 +27,16 @@ _PRODUCE: Final = int(ApiKey.PRODUCE)
 sanitized = lru_cache(maxsize=4096)(paths.sanitize)
 
 
+def _names_of(raw: Request) -> tuple[str, str]:
+    """The user and the client id, as quotas name them."""
+    return sanitized(raw.connection.principal.partition(":")[2]), sanitized(raw.header.client_id or "")
+
+
+def _is_limited(raw: Request, quota: ClientQuota) -> bool:
+    """Whether the quota applies to the sender. It is charged with the response, so it allows no reading ahead."""
+    return quota.is_active and quota.largest(*_names_of(raw)) != UNLIMITED
+
+
 class QuotaCall(Call[Any]):
     """A call of a client that may have quotas."""
 
@@ -39,8 +49,7 @@ class QuotaCall(Call[Any]):
         connection = raw.connection
         connection.api_key = raw.header.api_key
         self._quotas: Quotas = broker.quotas
-        self._user = sanitized(connection.principal.partition(":")[2])
-        self._client = sanitized(raw.header.client_id or "")
+        self._user, self._client = _names_of(raw)
         self._charged = False
 
     def exempt(self) -> None:

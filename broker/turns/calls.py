@@ -76,5 +76,5 @@ def _step(broker: BrokerContext, requests: list[Request], serve: Callable[[], No
         serve()
     except Exception as error:
         for request in requests:
-            if request.link.request is request and not request.response_ready_ns:
+            if request in request.link.flow.owed and not request.response_ready_ns:
                 fail_request(request, broker, error)

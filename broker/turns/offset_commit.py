@@ -19,7 +19,7 @@ from odradek.broker.requests._offset_commit.storing import Commits
 from odradek.broker.requests._offset_commit.wire import ParsedCommit, parse_commit
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_busy
-from odradek.broker.requests.quota_call import QuotaCall
+from odradek.broker.requests.quota_call import QuotaCall, _is_limited
 from odradek.broker.requests.registry import Call
 from odradek.broker.turns.calls import _by_directory, _may_wait, note_waiting, share_time
 from odradek.log.partition.partition_log import PartitionLog
@@ -29,6 +29,10 @@ MAX_COMMIT_BYTES: Final = 1 << 13
 """Of a request that a processor runs itself: about 450 offsets, which take a millisecond."""
 _MAX_WEIGHT: Final = 256 * MAX_COMMIT_BYTES
 """The limit of a request's size times the length of its group id, which each of its records repeats."""
+_KEPT_PER_BYTE: Final = 48
+"""An estimate of what a waiting commit occupies for each byte of its request."""
+_MIN_OFFSET_BYTES: Final = 14
+"""An offset takes at least this much of a request, and its record repeats the group id."""
 
 _Taken = tuple[Request, ParsedCommit | Decision, Sequence[int] | None, int, PartitionLog | None]
 """With the offsets for a decision, its partition of the offsets topic, and the log of that."""
@@ -94,9 +98,21 @@ class OffsetCommitGroups:
             share_time(added, began_ns)
         elif commits.waiting:
             note_waiting(added)
+        if commits.waiting:
+            _read_on(broker, commits, taken)
         commits.respond()
         if broker.action_queue.actions:
             broker.action_queue.run()
+
+
+def _read_on(broker: BrokerContext, commits: Commits, taken: list[_Taken]) -> None:
+    """Let the next commits follow those that are appended and wait for their replicas."""
+    waiting = {call.raw for call in commits.waiting.copy()}  # other threads remove those that are replicated
+    for request, commit, *_ in taken:
+        if request in waiting and not _is_limited(request, broker.quotas.request):
+            request.frame = bytes(request.frame)  # a view would keep all that was read with it
+            kept_bytes = request.size * (_KEPT_PER_BYTE + len(commit.committer.group_id) // _MIN_OFFSET_BYTES)
+            broker.read_ahead.pass_over(request, kept_bytes, broker.read_ahead.depth)
 
 
 def _parse_small(request: Request) -> ParsedCommit | None:

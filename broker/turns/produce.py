@@ -63,12 +63,12 @@ class ProduceGroups:
         declined = []
         for request in requests:
             try:
-                produce = admit(broker, routes, request, parsed := _parse(request), budget)
+                produce = admit(broker, routes, request, _parse(request), budget)
                 if produce.costly:
                     produce.release()
                     request.conversion = None
                     declined.append(request)
-                elif not (produce.failures and holds_for_partitions(broker, routes, produce, parsed)):
+                elif not (produce.failures and holds_for_partitions(broker, routes, produce)):
                     checked.append(produce)
             except (TooCostlyError, wire.TooManyEntriesError):
                 declined.append(request)

@@ -6,8 +6,9 @@ import logging
 from typing import TYPE_CHECKING, Any
 
 from odradek.network.protocol.errors import ProtocolError
+from odradek.network.server._flow import CLOSING
 from odradek.network.server.authenticator import SessionExpired
-from odradek.network.server.server_connection import HOLD_CLOSING, ServerConnection
+from odradek.network.server.server_connection import ServerConnection
 
 if TYPE_CHECKING:
     from odradek.network.protocol.header import RequestHeader
@@ -82,7 +83,7 @@ class Admission:
         if step.failed:
             self.failed_reauthentications += again
             self.failed_authentications += not again
-            connection.hold |= HOLD_CLOSING
+            connection.flow.pause(CLOSING)
             self._table.stop_reading(connection)
         elif authenticator.complete:
             self.reauthentications += again
@@ -101,9 +102,7 @@ class Admission:
 
     def _refuse(self, connection: ServerConnection, pooled: int, reason: str, level: int = logging.WARNING) -> None:
         self._give_back(pooled)
-        if connection.unsent:
-            self._writer.flush(connection)  # answers that were held back to go out with the next one
-        self._table.close(connection, reason, level)
+        self._table.close_in_order(connection, reason, level)
 
     def _give_back(self, pooled: int) -> None:
         if pooled and self._memory_pool is not None:

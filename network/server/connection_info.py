@@ -27,7 +27,7 @@ class ConnectionInfo:
     true on the listener that brokers use among themselves (the control-plane listener where there is one). The
     ApiVersions handler sets the client software's name and version. An authenticator sets `token_authenticated` for who
     came with a delegation token. `api_key` is that of the request being served, where somebody wants to know it (an
-    authorizer's log); a connection has one request in flight.
+    authorizer's log); a connection starts one request at a time.
 
     `provisional` is set while the connection holds a place reserved for brokers without having shown that it is one.
     The handler clears it for a broker; for a client it calls it, and closes the connection if that returns False.

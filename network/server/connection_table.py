@@ -13,10 +13,11 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek.network.server._flow import CLOSING, DRAINING
 from odradek.network.server.connection_budget import CONTENDED_PROVISIONAL_MS, PROVISIONAL_MS, ConnectionBudget
 from odradek.network.server.connection_info import UNKNOWN_SOFTWARE
 from odradek.network.server.deadlines import Deadlines
-from odradek.network.server.server_connection import HOLD_CLOSING, HOLD_DRAINING, ServerConnection
+from odradek.network.server.server_connection import ServerConnection
 
 if TYPE_CHECKING:
     from odradek.network.server._event_loop import EventLoop
@@ -165,7 +166,7 @@ class ConnectionTable:
         self.stop_writing(connection)
         if connection.throttle is not None:
             connection.throttle.cancel()
-        connection.request = None
+        connection.flow.pause(CLOSING)
         self.on_closed(connection)
         self._connections.pop(connection, None)
         self._handshakes.done(connection)
@@ -175,6 +176,16 @@ class ConnectionTable:
             _hang_up(connection.fd)  # its descriptor must not be reused yet
         else:
             self.release(connection)
+
+    def close_in_order(self, connection: ServerConnection, reason: str, level: int = logging.INFO) -> None:
+        """Close a connection once it has the responses that are under way, and those to its waiting writes."""
+        flow = connection.flow
+        if flow.has_read_on or flow.unsent:
+            logger.log(level, "connection %s: %s", connection.info.id, reason)
+            flow.pause(CLOSING)
+            self.stop_reading(connection)
+        else:
+            self.close(connection, reason, level)
 
     def release(self, connection: ServerConnection) -> None:
         try:
@@ -190,19 +201,19 @@ class ConnectionTable:
     def close_negotiated(self) -> None:
         for connection in list(self._connections):
             if connection.info.software_name != UNKNOWN_SOFTWARE:
-                self.close(connection, "closed: the supported API versions have changed", logging.DEBUG)
+                self.close_in_order(connection, "closed: the supported API versions have changed", logging.DEBUG)
 
     def drain(self) -> None:
         """Read no more from any connection."""
         for connection in self._connections:
-            connection.hold |= HOLD_DRAINING
+            connection.flow.pause(DRAINING)
             self.stop_reading(connection)
 
     def close_excess(self) -> None:
         """While the broker has more connections than its limit, close one: one that closes anyway, else the least
         recently used."""
         while self._connections and self._quotas.claim_excess():
-            closing = next((each for each in self._connections if each.hold & HOLD_CLOSING), None)
+            closing = next((each for each in self._connections if each.flow.pauses & CLOSING), None)
             self.close(closing or next(iter(self._connections)), "closed: the broker has too many connections")
             self._quotas.unclaim_excess()
 

@@ -1,8 +1,7 @@
-"""When a connection is read: the mute states and the moves between them, as one table.
+"""Kafka's mute states and the moves between them, as one table.
 
-A connection is muted as soon as one whole request has been read, and unmuted when its response has been written and
-no throttle delay is running. So one request of a connection is in flight at a time, and responses keep the order of
-requests. `response_writer.py` and `request_reader.py` act on it.
+These are released names. `_flow.py` decides when a connection is read, and `ServerConnection.mute_state` reports that
+in these terms.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """One event loop in its own thread: reads requests from its connections and writes their responses.
 
-Each turn of the loop reads all ready connections. A connection is muted when it has given a request. The request runs
+Each turn of the loop reads all ready connections; `_flow` says when one may give its next request. The request runs
 right here (the inline rule), alone or in a group with the turn's other requests of its API, or goes through the request
 channel to a handler. Its response comes back through the writer and is written: at once when it was produced on this
 thread, else after a wake-up that serves every response that waits.
@@ -154,7 +154,7 @@ class Processor:
 
     def wait_drained(self, timeout_s: float) -> bool:
         """After `drain`: wait until what was read has been answered. A request that waits for something else than a
-        handler does not count."""
+        handler or its replicas does not count."""
         return self._drained.wait(timeout_s)
 
     def shutdown(self) -> None:
@@ -288,11 +288,12 @@ class Processor:
     def _release_brokers(self, followers: bool) -> None:
         overdue_ns = self._clock.monotonic_ns() - _OVERDUE_MS * _MS
         for connection in [each for each in self._table if each.info.patience_ms is not None]:
-            request = connection.request
-            if request is None:
-                is_cold = connection.warming is not None and connection.unsent[0].response_ready_ns < overdue_ns
+            flow = connection.flow
+            if not flow.owed:
+                is_cold = connection.warming is not None and flow.unsent[0].response_ready_ns < overdue_ns
                 is_stuck = followers and (connection.is_lent or is_cold)
             else:
+                request = flow.owed[0]
                 wait_ms = (connection.info.patience_ms or 0) if request.local_done_ns else 0
                 is_meant = followers or request.header.api_key != ApiKey.FETCH
                 is_stuck = is_meant and request.received_ns + wait_ms * _MS < overdue_ns
@@ -395,9 +396,8 @@ class Processor:
 
     def _check_drained(self) -> None:
         for connection in self._table:
-            request = connection.request
-            at_work = request is not None and not request.local_done_ns
-            if at_work or connection.unsent:
+            flow = connection.flow
+            if flow.unsent or flow.has_read_on or any(not request.local_done_ns for request in flow.owed):
                 self._loop.call_later(_DRAIN_POLL_S, self._check_drained)
                 return
         self._drained.set()

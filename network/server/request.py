@@ -27,8 +27,10 @@ RESUME: Final = 4
 _STEP: Final = 5
 _AGAIN: Final = 6
 _CLOSE_LATER: Final = 7
+_READ_ON: Final = 8
 
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
+_DROPPED: Final = memoryview(b"")
 
 
 class Conversion(Protocol):
@@ -74,6 +76,7 @@ class Request:
 
     __slots__ = (
         "_message",
+        "_outline",
         "_pool",
         "body_offset",
         "connection",
@@ -84,6 +87,7 @@ class Request:
         "handler",
         "header",
         "held",
+        "is_ahead",
         "link",
         "local_done_ns",
         "metric_names",
@@ -96,6 +100,8 @@ class Request:
         "spec",
         "throttle_time_ms",
     )
+
+    _outline: Callable[[], Any]
 
     def __init__(
         self,
@@ -136,6 +142,8 @@ class Request:
         """If it is set, `dispatch_again` leads here instead of to the server's handler."""
         self.held: Any = None
         """The broker keeps its notes on a request here from one dispatch to the next."""
+        self.is_ahead = False
+        """It has started while earlier requests of its connection were unanswered."""
 
     @property
     def body(self) -> memoryview:
@@ -147,6 +155,8 @@ class Request:
         """The decoded request, decoded at the first call. Raises `ProtocolError`."""
         message = self._message
         if message is None:
+            if self.frame is _DROPPED:
+                return self._outline()
             # Bytes after the message are ignored, as Kafka does: librdkafka sends some after its Metadata request.
             message, _ = self.spec.request.decode_from(self.frame, self.body_offset, self.header.api_version)
             self._message = message
@@ -163,6 +173,10 @@ class Request:
         if pooled and pool is not None:
             self.pooled = 0
             pool.release(pooled)
+
+    def drop_body(self, outline: Callable[[], Any]) -> None:
+        """Free the bytes of a request that has taken effect. From now on, `message` is what `outline` returns."""
+        self._outline, self.frame, self._message = outline, _DROPPED, None
 
     def converted(self, conversion: Conversion | None) -> None:
         """Add what was done to the records of one partition."""
@@ -214,6 +228,13 @@ class Request:
         """Serve what arrives within this time, and then close the connection. This must precede the response."""
         self.connection.is_closing = True
         self.responder.respond(self, _CLOSE_LATER, delay_ms)
+
+    def read_on(self, depth: int, release: Callable[[], None]) -> None:
+        """It has taken effect, so the next request of its API may start once fewer than `depth` are unanswered.
+
+        `release` is called once, when its response has left the connection's queue or is dropped.
+        """
+        self.responder.respond(self, _READ_ON, (depth, release))
 
     def start_throttle(self, throttle_time_ms: int) -> None:
         """Stop reading from the connection for this time, counted from now; the response itself is not delayed."""

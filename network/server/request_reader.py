@@ -10,22 +10,15 @@ from typing import TYPE_CHECKING, Final
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_request_header
-from odradek.network.server import mute
+from odradek.network.server._flow import MEMORY, OUTPUT
 from odradek.network.server.admission import Admission
 from odradek.network.server.body_buffers import BodyBuffers
 from odradek.network.server.handler_pool import Handler, run_request
 from odradek.network.server.inline import InlineRule
-from odradek.network.server.mute import NOT_MUTED, TRANSITIONS
 from odradek.network.server.refusal import unserved
 from odradek.network.server.request import Request
 from odradek.network.server.request_channel import RequestChannel
-from odradek.network.server.response_writer import ANSWERED
-from odradek.network.server.server_connection import (
-    HOLD_MEMORY,
-    HOLD_OUTPUT,
-    KnownHeader,
-    ServerConnection,
-)
+from odradek.network.server.server_connection import KnownHeader, ServerConnection
 from odradek.network.server.turn import MAX_GROUPED_BYTES, Turn
 from odradek.timer.news import News
 
@@ -43,9 +36,10 @@ _LAZY_STRANGER_BYTES = 16 << 10
 _COALESCE_REQUESTS = 64
 _TURN_LARGE_BYTES = 256 << 10
 """The groups run as soon as their large requests exceed this, while the bytes are still in the CPU's cache."""
-_HANDED_OVER: Final = TRANSITIONS[mute.REQUEST_RECEIVED][TRANSITIONS[mute.MUTE][NOT_MUTED]]
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 _SIZE: Final = struct.Struct(">i").unpack_from
+_KEY_BYTES: Final = 2
+_KEY: Final = struct.Struct(">h").unpack_from
 _START: Final = struct.Struct(">iii").unpack_from  # size, API key and version, correlation id
 _CORRELATION_END: Final = 8
 
@@ -54,7 +48,7 @@ class RequestReader(Admission):
     """Reads one processor's connections; used from its thread only.
 
     Small requests are read with whatever came with them, in one call; a body that has not come in full gets a buffer
-    of the announced size and is received straight into it. Muting is lazy: most clients send nothing before they have
+    of the announced size and is received straight into it. Pausing is lazy: most clients send nothing before they have
     their answer, so a connection stays registered with the loop until bytes come that may not be read yet.
 
     Serving a request may raise `Replaced`, after which the state is another thread's: no `finally` may touch it.
@@ -88,7 +82,7 @@ class RequestReader(Admission):
         self._turn = Turn(inline.groups, table, self.dispatch, writer.baton)
         self._baton = writer.baton
         self._groups = self._turn.groups
-        self._joined: Request | None = None  # the request that joined a group last
+        self._joined: ServerConnection | None = None  # its request has joined a group last
         self._large_bytes = 0  # of the requests in the groups that are larger than MAX_GROUPED_BYTES
         self._is_end_due = False
         self._pipelined: list[ServerConnection] = []  # have more to serve or to send once their group has run
@@ -107,7 +101,7 @@ class RequestReader(Admission):
             if self._large_bytes > _TURN_LARGE_BYTES:
                 self._end_turn()
             known = connection.last_header
-            if known is None or connection.mute_state or connection.hold or connection.ahead is not None:
+            if known is None or connection.flow.pauses or connection.ahead is not None:
                 self._read_available(connection)
                 continue
             try:
@@ -125,11 +119,9 @@ class RequestReader(Admission):
                     # Exactly one request with the header of the last one: what `_receive` does, without decoding.
                     connection.last_active_ns = now
                     mark_used(connection)
-                    connection.mute_state = _HANDED_OVER
                     header = RequestHeader(key, version, correlation_id, client_id)
-                    connection.request = request = Request(
-                        header, spec, frame, offset, connection.info, writer, connection, now
-                    )
+                    request = Request(header, spec, frame, offset, connection.info, writer, connection, now)
+                    connection.flow.begin(request)
                     group.append(request)
                     continue
             self._read_available(connection, count)
@@ -141,14 +133,14 @@ class RequestReader(Admission):
         while self._pipelined:
             connections, self._pipelined = self._pipelined, []
             for connection in connections:
-                connection.in_service = False
-                if not connection.closed:
-                    self._continue(connection)
+                connection.flow.in_service = False
+                if self._continue(connection):  # one read a turn, so that other connections get theirs
+                    self._table.loop.call_soon(self.resume, connection)
             self._run_groups()
 
     def take_over(self) -> None:
         """Finish the turn of a thread that has lost the baton."""
-        self._pipelined = [connection for connection in self._table if connection.in_service]
+        self._pipelined = [connection for connection in self._table if connection.flow.in_service]
         self._turn.finish()
         self._end_turn()
 
@@ -158,7 +150,7 @@ class RequestReader(Admission):
 
     def _read_available(self, connection: ServerConnection, count: int = -1) -> None:
         """Read and serve what has come; `count` bytes of it are in the scratch buffer already."""
-        if connection.mute_state != NOT_MUTED or connection.hold or connection.ahead is not None or connection.closed:
+        if connection.flow.pauses or connection.ahead is not None:
             self._table.stop_reading(connection)  # until `resume`
             return
         connection.last_header = None
@@ -183,11 +175,12 @@ class RequestReader(Admission):
 
     def resume(self, connection: ServerConnection) -> None:
         """The connection may be read again: first what has been read ahead, then the socket."""
-        if connection.closed or connection.in_service or connection.mute_state != NOT_MUTED or connection.hold:
+        if connection.flow.pauses or connection.flow.in_service:
             return
         if connection.ahead is not None:
             self._table.touch(connection, self._now())
-        self._continue(connection)
+        if self._continue(connection):
+            self._read_available(connection)
         if self._joined is not None and not self._is_end_due:
             # Connections that were answered together are resumed together, and their requests form one group.
             self._is_end_due = True
@@ -197,17 +190,18 @@ class RequestReader(Admission):
         self._is_end_due = False
         self._end_turn()
 
-    def _continue(self, connection: ServerConnection) -> None:
+    def _continue(self, connection: ServerConnection) -> bool:
+        """Serve the bytes at hand. Returns whether the transport has more, which the socket will not announce."""
         try:
-            if connection.ahead is not None or connection.unsent:
+            if connection.ahead is not None or connection.flow.unsent:
                 self._serve(connection)
         except Exception:
             logger.exception("closing %s", connection.info.id)
             self._table.close(connection)
-        if not connection.closed and connection.mute_state == NOT_MUTED and not connection.hold:
-            self._table.start_reading(connection)
-            if connection.buffers_input and self._has_more(connection):
-                self._read_available(connection)
+        if connection.flow.pauses:
+            return False
+        self._table.start_reading(connection)
+        return connection.buffers_input and self._has_more(connection)
 
     def memory_available(self) -> None:
         """The memory pool has room again: go on with the connections that it refused."""
@@ -216,7 +210,7 @@ class RequestReader(Admission):
             if pool is None or not pool.would_grant():
                 return
             connection, _ = self._hungry.popitem(last=False)
-            connection.hold &= ~HOLD_MEMORY
+            connection.flow.unpause(MEMORY)
             self.resume(connection)
 
     def forget(self, connection: ServerConnection) -> None:
@@ -228,7 +222,7 @@ class RequestReader(Admission):
 
     def _has_more(self, connection: ServerConnection) -> bool:
         """Whether the transport has bytes that the socket no longer announces, and they may be read now."""
-        if connection.closed or connection.mute_state != NOT_MUTED or connection.hold or connection.ahead is not None:
+        if connection.flow.pauses or connection.ahead is not None:
             return False
         return connection.transport.handshake_done and connection.has_input()
 
@@ -236,21 +230,22 @@ class RequestReader(Admission):
         """Take the bytes just read: a whole small request, several, or the beginning of a large one."""
         scratch = self._scratch
         self._table.touch(connection, self._now())
-        if 4 < count <= self._short and _SIZE(scratch)[0] == count - 4 and not connection.rest:
+        is_one = 4 + _KEY_BYTES <= count <= self._short and _SIZE(scratch)[0] == count - 4 and not connection.rest
+        if is_one and (not connection.flow.owed or connection.flow.admits(_KEY(scratch, 4)[0])):
             # Exactly one request, which is the rule: none of the cases of `_serve` applies.
-            connection.in_service = True
+            connection.flow.in_service = True
             self._receive(connection, memoryview(bytearray(scratch[4:count])), 0)
-            connection.in_service = False
-            if connection.request is self._joined is not None and connection.authenticator is None:
-                self._remember_header(connection, self._joined)
+            connection.flow.in_service = False
+            if self._joined is connection and connection.authenticator is None:
+                self._remember_header(connection, connection.flow.owed[-1])
         elif count == 0:
-            self._table.close(connection, "closed by the peer", logging.DEBUG)
+            self._table.close_in_order(connection, "closed by the peer", logging.DEBUG)
         elif count > 4 and _SIZE(scratch)[0] > count - 4 and not connection.rest:
             # The beginning of a large request, which goes from here into a buffer of its own.
             connection.ahead = scratch[:count]
             connection.ahead_at = 0
             self._serve(connection)
-            if connection.ahead is not None:  # unless it has to wait for memory
+            if connection.ahead is not None:  # unless it has to wait for memory or for earlier responses
                 connection.ahead = memoryview(bytearray(connection.ahead))
             elif connection.body is not None and count == _SCRATCH_BYTES:
                 self._read_body(connection, connection.body)  # more is there: no need to be told so
@@ -278,7 +273,7 @@ class RequestReader(Admission):
             while filled < size:
                 count = connection.recv_into(body[filled:])
                 if count == 0:
-                    self._table.close(connection, f"closed by the peer within a request of {size} bytes")
+                    self._table.close_in_order(connection, f"closed by the peer within a request of {size} bytes")
                     return
                 filled += count
         finally:
@@ -287,96 +282,60 @@ class RequestReader(Admission):
                 self._table.touch(connection, self._now())
         connection.body = None
         pooled, connection.body_pooled = connection.body_pooled, 0
-        connection.in_service = True
+        connection.flow.in_service = True
         self._receive(connection, body, pooled)
-        connection.in_service = False
+        connection.flow.in_service = False
 
     # -- frames --------------------------------------------------------------------------------------------------
 
     def _serve(self, connection: ServerConnection) -> None:
         """Serve the whole requests among the bytes read ahead, until one must be waited for."""
-        connection.in_service = True
-        if connection.authenticator is None and self._memory_pool is None:
-            self._serve_whole(connection)
-        while not self._awaits_group(connection) and self._next_frame(connection):
+        connection.flow.in_service = True
+        while self._next_frame(connection) and self._joined is not connection:
             pass
-        connection.in_service = False
+        connection.flow.in_service = False
         if connection.closed:
             return
-        if self._awaits_group(connection):
-            connection.in_service = True  # its response may wait for the next one
+        if self._joined is connection:
+            connection.flow.in_service = True  # its response may wait for the next one
             self._pipelined.append(connection)
             return
-        if connection.unsent and not connection.hold & HOLD_OUTPUT:
+        if connection.flow.unsent and not connection.flow.pauses & OUTPUT:
             self._writer.flush(connection)
-        if connection.ahead is not None and connection.mute_state == NOT_MUTED and not connection.hold:
+        if connection.ahead is not None and not connection.flow.pauses:
             # Requests are still at hand: go on in the loop's next round, after its other work.
             self._table.loop.call_soon(self.resume, connection)
 
-    def _awaits_group(self, connection: ServerConnection) -> bool:
-        return connection.request is self._joined is not None
-
-    def _serve_whole(self, connection: ServerConnection) -> None:
-        """Serve the requests that lie there in full, as long as each is answered at once: what `_next_frame` does, with
-        less looked at for each. All else is left to it."""
-        view = connection.ahead
-        if view is None:
-            return
-        table, receive, limit = self._table, self._receive, self._max_request_bytes
-        unsent, at, end_of_view = connection.unsent, connection.ahead_at, len(view)
-        while end_of_view - at >= 4:
-            size = _SIZE(view, at)[0]
-            end = at + 4 + size
-            if not 0 <= size <= limit or end > end_of_view:
-                return
-            if unsent:
-                # The answer may go out with the next one.
-                if connection.request is not None or len(unsent) >= _COALESCE_REQUESTS:
-                    return
-                connection.mute_state = ANSWERED[connection.mute_state]
-            if connection.mute_state != NOT_MUTED or connection.hold or table.draining:
-                return
-            connection.ahead_at = end
-            if end == end_of_view:
-                connection.ahead = None
-            receive(connection, view[at + 4 : end], 0)
-            if connection.ahead is None or connection.request is not None:  # the last, closed, or not answered yet
-                return
-            at = end
-
     def _next_frame(self, connection: ServerConnection) -> bool:
         """Take the next whole request out of the bytes read ahead; False when there is none or it may not be taken."""
-        view = connection.ahead
-        if view is None or connection.closed:
+        view, flow = connection.ahead, connection.flow
+        if view is None:
             return False
-        at = connection.ahead_at + 4
-        end_of_view = len(view)
-        size = _SIZE(view, at - 4)[0] if at <= end_of_view else 0
-        end = at + size
-        unsent = connection.unsent
-        if unsent:
-            # The answer may go out with the next one only while another whole request is already here.
-            if at <= end_of_view >= end and connection.request is None and len(unsent) < _COALESCE_REQUESTS:
-                self._writer.answered(connection)
-            else:
-                self._writer.flush(connection)
-        if connection.mute_state != NOT_MUTED or connection.hold or self._table.draining:
+        if len(flow.unsent) >= _COALESCE_REQUESTS:
+            self._writer.flush(connection)
+        if flow.pauses or self._table.draining:
             return False
+        at, end_of_view = connection.ahead_at + 4, len(view)
         if at > end_of_view:
-            connection.rest = bytes(view[at - 4 :])
-            connection.ahead = None
-            return False
+            return self._await_more(connection, view)
+        size = _SIZE(view, at - 4)[0]
+        end = at + size
         limit, lazy = self._max_request_bytes, _LAZY_BODY_BYTES
         if connection.authenticator is not None and not connection.authenticator.complete:
             limit, lazy = min(limit, connection.authenticator.max_frame_bytes), _LAZY_STRANGER_BYTES
         if not 0 <= size <= limit:
             self._refuse(connection, 0, f"announced a request of {size} bytes, the limit is {limit}")
             return False
+        if flow.owed and size >= _KEY_BYTES:  # a shorter frame is refused
+            if at + _KEY_BYTES > end_of_view:
+                return self._await_more(connection, view)
+            if not flow.admits(_KEY(view, at)[0]):
+                return False
         pool = self._memory_pool
         pooled = 0
         if pool is not None:
             if not pool.try_allocate(size):
-                connection.hold |= HOLD_MEMORY
+                flow.pause(MEMORY)
                 self._table.stop_reading(connection)
                 self._hungry[connection] = None
                 return False
@@ -392,6 +351,12 @@ class RequestReader(Admission):
         connection.body_pooled = pooled
         connection.filled = end_of_view - at
         connection.body[: connection.filled] = view[at:]
+        return False
+
+    def _await_more(self, connection: ServerConnection, view: memoryview) -> bool:
+        """Keep the few bytes that do not yet tell what comes. Returns False, for `_next_frame`."""
+        connection.rest = bytes(view[connection.ahead_at :])
+        connection.ahead = None
         return False
 
     # -- requests ------------------------------------------------------------------------------------------------
@@ -423,12 +388,11 @@ class RequestReader(Admission):
         request = Request(header, spec, frame, offset, connection.info, self._writer, connection, now)
         if pooled:
             request.hold(self._memory_pool, pooled)
-        connection.mute_state = _HANDED_OVER
-        connection.request = request
+        connection.flow.begin(request)
         group = self._groups.get(header.api_key)
         if group is not None and connection.info.provisional is None:
             group.append(request)
-            self._joined = request
+            self._joined = connection
             if request.size > MAX_GROUPED_BYTES:
                 self._large_bytes += request.size
         else:

@@ -17,11 +17,13 @@ from odradek.log._disk import awaited, read_through
 from odradek.network.protocol._file_range import FileRange, release_parts
 from odradek.network.server import mute
 from odradek.network.server._baton import Baton, Replaced
-from odradek.network.server.mute import NOT_MUTED, REFUSED, TRANSITIONS
+from odradek.network.server._flow import CLOSING, OUTPUT, THROTTLED
+from odradek.network.server.mute import REFUSED, TRANSITIONS
 from odradek.network.server.outbox import COLD, DONE, ShortFile, read_small_ranges
 from odradek.network.server.request import (
     _AGAIN,
     _CLOSE_LATER,
+    _READ_ON,
     _STEP,
     CLOSE_CONNECTION,
     NO_OP,
@@ -29,7 +31,7 @@ from odradek.network.server.request import (
     SEND,
     START_THROTTLING,
 )
-from odradek.network.server.server_connection import HOLD_CLOSING, HOLD_OUTPUT, ServerConnection
+from odradek.network.server.server_connection import ServerConnection
 
 if TYPE_CHECKING:
     from odradek.network.server.connection_table import ConnectionTable
@@ -40,7 +42,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("network.server.response_writer")
 
 _SHORT = 1024
-_AWAITS_RESPONSE: Final = mute.MUTED_AND_RESPONSE_PENDING
+_ENDINGS: Final = frozenset({SEND, NO_OP, CLOSE_CONNECTION})
 _HUNG_UP = getattr(select, "POLLRDHUP", None)
 
 
@@ -54,15 +56,15 @@ def _after_response(state: int) -> int:
 
 
 ANSWERED: Final = tuple(_after_response(state) for state in range(len(mute.STATE_NAMES)))
-"""The mute state when the response is out, or will go out with the next one."""
+"""A released name: the mute state when the response is out."""
 
 
 class ResponseWriter:
     """Writes the responses of one processor's connections.
 
     `respond` may be called from any thread: a response produced on the processor's own thread is written at once, any
-    other is queued and `wake` is called. The queue holds at most one response and one throttle marker a connection,
-    or the work that resumes its request.
+    other is queued and `wake` is called. The queue holds a few entries at most for each request that is owed a
+    response.
     Everything else runs on the processor's thread.
     """
 
@@ -142,35 +144,30 @@ class ResponseWriter:
     def _send_group(
         self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...], is_here: bool
     ) -> list[tuple[Request, bytes]]:
-        """Send the frames that need nothing but a write. Returns what is left of the others."""
+        """Send the frames that need nothing but a write. Returns the others."""
         now = self.now_ns()
         is_here = is_here and not self._metrics.is_logging
         sent_requests, others = [], []
         for request, frame in zip(requests, frames):  # noqa: B905  (the keyword makes the call several times slower)
             connection: ServerConnection = request.link
-            if (
-                is_here
-                and connection.request is request
-                and connection.mute_state == _AWAITS_RESPONSE
-                and not (connection.in_service or connection.unsent)
-            ):
+            if is_here and connection.flow.settles_alone(request):
                 try:
                     sent = connection.send(frame)
-                except OSError:  # the second attempt, below, deals with it
+                except OSError:  # the flush deals with it
                     sent = 0
                 if sent == len(frame):
                     sent_requests.append(request)
-                    connection.request = None
-                    has_input = connection.buffers_input and connection.has_input()
-                    if connection.reading and connection.ahead is None and not has_input:
-                        connection.mute_state = NOT_MUTED
-                    else:
+                    if not connection.reading or connection.ahead is not None or connection.buffers_input:
                         self.answered(connection)
                     continue
-                frame = frame[sent:]
+                connection.flow.unsent.append(request)
+                connection.outbox.extend([frame[sent:]])
+                self._table.loop.call_soon(self._flush_unsent, connection)
+            else:
+                others.append((request, frame))
             request.dequeued_ns = request.dequeued_ns or request.received_ns
-            request.response_ready_ns, request.error_codes = now, error_codes
-            others.append((request, frame))
+            request.response_ready_ns = request.response_dequeued_ns = now
+            request.error_codes = error_codes
         if sent_requests:
             self._metrics.record_group(sent_requests, error_codes, now, self.now_ns())
         return others
@@ -196,21 +193,32 @@ class ResponseWriter:
     def discard(self) -> None:
         while True:
             try:
-                _, kind, payload = self._queue.popleft()
+                request, kind, payload = self._queue.popleft()
             except IndexError:
                 return
             if kind == SEND:
                 release_parts(payload)
+            elif kind == _READ_ON:
+                _, release = payload
+                release()
+            request.link.flow.release(request)
 
     # -- one response --------------------------------------------------------------------------------------------
 
     def _deliver(self, request: Request, kind: int, payload: Any, taken_ns: int) -> None:
         connection: ServerConnection = request.link
         try:
-            if kind == SEND and connection.request is request:
+            if kind in _ENDINGS:
                 request.response_dequeued_ns = taken_ns
-                connection.request = None
-                self._send(connection, request, payload)
+                if not connection.is_lent and connection.flow.settles(request):
+                    self._end(connection, request, kind, payload)
+                    if connection.flow.owed:
+                        self._end_due(connection)
+                elif not connection.flow.keeps((request, kind, payload)):
+                    self._drop(request, kind, payload)
+            elif kind == _READ_ON:
+                connection.flow.read_on(request, *payload)
+                self.answered(connection)
             elif kind in (RESUME, _STEP):
                 # Also if the connection has closed, as a request in the handler pool continues.
                 self.baton.run(call, payload)
@@ -218,33 +226,41 @@ class ResponseWriter:
                 self.dispatch(request)
             elif kind == _CLOSE_LATER:
                 self._table.loop.call_later(payload / 1000, self._end_input, connection)
-            elif connection.request is not request:
-                self._drop(request, kind, payload)
-            elif kind == NO_OP:
-                request.response_dequeued_ns = taken_ns
-                connection.request = None
-                self._record(request, taken_ns)
-                self.answered(connection)
-            elif kind == START_THROTTLING:
-                connection.mute_state = mute.next_state(connection.mute_state, mute.THROTTLE_STARTED)
-                connection.throttle = self._table.loop.call_later(payload / 1000, self._throttle_ended, connection)
-            elif kind == CLOSE_CONNECTION:
-                request.response_dequeued_ns = taken_ns
-                self._record(request, taken_ns)
-                self._table.close(connection, "closed instead of a response", logging.DEBUG)
+            elif kind == START_THROTTLING and not connection.closed:
+                self._throttle(connection, payload)
         except Exception:
             logger.exception("closing %s: a response could not be delivered", connection.info.id)
             self._table.close(connection)
 
+    def _end_due(self, connection: ServerConnection) -> None:
+        """Send the responses that have waited for an earlier one."""
+        while (answer := connection.flow.next_due()) is not None:
+            self._end(connection, *answer)
+
+    def _end(self, connection: ServerConnection, request: Request, kind: int, payload: Any) -> None:
+        """It is this request's turn."""
+        if kind == SEND:
+            self._send(connection, request, payload)
+            return
+        self._record(request, request.response_dequeued_ns)
+        if kind == NO_OP:
+            self.answered(connection)
+        else:
+            self._abandon(connection)  # no response may follow a missing one
+            logger.debug("connection %s: closed instead of a response", connection.info.id)
+            self.flush(connection)
+
     def _send(self, connection: ServerConnection, request: Request, parts: list[Any]) -> None:
+        flow = connection.flow
         if len(parts) > 1:
             parts = self._lend(connection, read_small_ranges, parts, partial(self._send_late, connection, request))
             if isinstance(parts, Exception):
                 raise parts
         single = len(parts) == 1
-        # With more requests of this connection at hand, the serving loop writes short answers together.
-        together = connection.ahead is not None and connection.in_service and single and len(parts[0]) <= _SHORT
-        if single and not together and not connection.unsent:
+        # Short responses go out together if more are owed, or if the serving loop has more requests at hand.
+        has_more = flow.owed or (connection.ahead is not None and flow.in_service)
+        together = has_more and single and len(parts[0]) <= _SHORT
+        if single and not together and not flow.unsent:
             try:
                 sent = connection.send(parts[0])
             except BlockingIOError:
@@ -258,21 +274,22 @@ class ResponseWriter:
                 self.answered(connection)
                 return
             parts = [memoryview(parts[0])[sent:]]
-        connection.unsent.append(request)
+        flow.unsent.append(request)
         connection.outbox.extend(parts)
         if not together:
             self.flush(connection)
+        elif flow.owed and len(flow.unsent) == 1:
+            self._table.loop.call_soon(self._flush_unsent, connection)
 
     def _send_late(self, connection: ServerConnection, request: Request, parts: list[Any] | Exception) -> None:
-        connection.unsent.append(request)
+        connection.flow.unsent.append(request)
         if not isinstance(parts, Exception):
             connection.outbox.extend(parts)
         self._go_on(connection, parts)
 
     def _drop(self, request: Request, kind: int, payload: Any) -> None:
         """A response for a connection that is gone."""
-        if kind == START_THROTTLING:
-            return
+        request.link.flow.release(request)
         if kind == SEND:
             release_parts(payload)
         self._count_dropped(request)
@@ -282,9 +299,14 @@ class ResponseWriter:
         """The connection is closed: its answers are not written any more."""
         if not connection.is_lent:
             connection.outbox.clear(keep=connection.warming)
-        unsent, connection.unsent = connection.unsent, []
-        for request in unsent:
+        self._abandon(connection)
+        for request in connection.flow.unsent:
             self._count_dropped(request)
+        connection.flow.unsent.clear()
+
+    def _abandon(self, connection: ServerConnection) -> None:
+        for answer in connection.flow.close():
+            self._drop(*answer)
 
     def _count_dropped(self, request: Request) -> None:
         now = self.now_ns()
@@ -302,25 +324,27 @@ class ResponseWriter:
         if isinstance(status, Exception):
             self._close_after(connection, status)
             return
+        flow = connection.flow
         if status == DONE:
-            connection.hold &= ~HOLD_OUTPUT
+            flow.unpause(OUTPUT)
             self._table.stop_writing(connection)
-            if connection.unsent:
+            if flow.unsent:
                 now = self.now_ns()
-                for request in connection.unsent:
+                for request in flow.unsent:
                     self._record(request, now)
-                connection.unsent.clear()
-            if connection.hold & HOLD_CLOSING:
-                self._table.close(connection)
-            elif connection.request is None:
-                self.answered(connection)
+                flow.unsent.clear()
+            self.answered(connection)
             return
-        connection.hold |= HOLD_OUTPUT
+        flow.pause(OUTPUT)
         if status == COLD:
             self._table.stop_writing(connection)
             self._warm(connection)
         else:
             self._table.start_writing(connection)
+
+    def _flush_unsent(self, connection: ServerConnection) -> None:
+        if connection.flow.unsent:
+            self.flush(connection)
 
     def _close_after(self, connection: ServerConnection, error: Exception) -> None:
         if isinstance(error, ShortFile):
@@ -341,14 +365,16 @@ class ResponseWriter:
         self.flush(connection)
 
     def answered(self, connection: ServerConnection) -> None:
-        """The response is out, or will go out with the next one: unmute, and go on unless a throttle runs."""
-        state = connection.mute_state = ANSWERED[connection.mute_state]
-        if connection.in_service or state != NOT_MUTED:
+        """The connection's flow has moved: read on if it allows that, or close after the last response."""
+        flow = connection.flow
+        if flow.pauses or flow.in_service:
+            if flow.pauses & CLOSING and not (flow.owed or flow.unsent):
+                self._table.close(connection)
             return
         if connection.ahead is not None or (connection.buffers_input and connection.has_input()):
             # Not from here: this may run inside the handler of another connection's request.
             self._table.loop.call_soon(self.resume, connection)
-        elif not connection.reading and not connection.hold:
+        elif not connection.reading:
             self._table.start_reading(connection)
 
     def _end_input(self, connection: ServerConnection) -> None:
@@ -358,15 +384,17 @@ class ResponseWriter:
             connection.end_input()
             self.resume(connection)
 
+    def _throttle(self, connection: ServerConnection, delay_ms: int) -> None:
+        """If a new quota finds several requests under way, the last one's delay accounts for them all."""
+        if connection.throttle is not None:
+            connection.throttle.cancel()
+        connection.flow.pause(THROTTLED)
+        connection.throttle = self._table.loop.call_later(delay_ms / 1000, self._throttle_ended, connection)
+
     def _throttle_ended(self, connection: ServerConnection) -> None:
         connection.throttle = None
-        if connection.closed:
-            return
-        state = mute.next_state(connection.mute_state, mute.THROTTLE_ENDED)
-        unmuted = TRANSITIONS[mute.UNMUTE][state]
-        connection.mute_state = state if unmuted == REFUSED else unmuted
-        if connection.mute_state == NOT_MUTED:
-            self._table.loop.call_soon(self.resume, connection)
+        connection.flow.unpause(THROTTLED)
+        self.answered(connection)
 
     # -- files that do not respond -------------------------------------------------------------------------------
 
@@ -391,7 +419,7 @@ class ResponseWriter:
 
     def note_lent(self, connection: ServerConnection) -> None:
         connection.is_lent = True
-        connection.hold |= HOLD_OUTPUT
+        connection.flow.pause(OUTPUT)
         self._table.stop_writing(connection)
 
     def _go_on(self, connection: ServerConnection, outcome: object) -> None:
@@ -404,6 +432,7 @@ class ResponseWriter:
             self._close_after(connection, outcome)
         else:
             self.flush(connection)
+            self._end_due(connection)
 
     # -- cold file ranges ----------------------------------------------------------------------------------------
 

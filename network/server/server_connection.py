@@ -6,7 +6,7 @@ from contextlib import suppress
 from io import BytesIO
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from odradek.network.server.mute import NOT_MUTED
+from odradek.network.server import _flow, mute
 from odradek.network.server.outbox import Outbox
 
 if TYPE_CHECKING:
@@ -18,12 +18,19 @@ if TYPE_CHECKING:
     from odradek.network.server.request import Request
     from odradek.network.server.transport import Transport
 
-# Reasons not to read from a connection besides its mute state; bits of `hold`.
-HOLD_MEMORY: Final = 1  # the memory pool is empty
-HOLD_OUTPUT: Final = 2  # the peer is slow to take its answers
-HOLD_CLOSING: Final = 4  # it is closed as soon as its last answer is out
-HOLD_DRAINING: Final = 8  # the server stops
+# Released names for the bits of `hold`.
+HOLD_MEMORY: Final = _flow.MEMORY
+HOLD_OUTPUT: Final = _flow.OUTPUT
+HOLD_CLOSING: Final = _flow.CLOSING
+HOLD_DRAINING: Final = _flow.DRAINING
 
+_MUTING: Final = _flow.DEPTH | _flow.THROTTLED
+_MUTE_STATES: Final = {
+    0: mute.NOT_MUTED,
+    _flow.DEPTH: mute.MUTED_AND_RESPONSE_PENDING,
+    _flow.THROTTLED: mute.MUTED_AND_THROTTLED,
+    _MUTING: mute.MUTED_AND_THROTTLED_AND_RESPONSE_PENDING,
+}
 _ARRIVED_BYTES: Final = 8 << 20
 """More than a socket's receive buffer holds by default. It ends the reading of a peer that keeps sending."""
 
@@ -44,7 +51,7 @@ class KnownHeader(NamedTuple):
 
 
 class ServerConnection:
-    """Buffers, mute state and pending output of a connection. Only its processor touches it."""
+    """Buffers, progress and pending output of a connection. Only its processor touches it."""
 
     __slots__ = (
         "address",
@@ -57,23 +64,19 @@ class ServerConnection:
         "closed",
         "fd",
         "filled",
+        "flow",
         "has_input",
-        "hold",
-        "in_service",
         "info",
         "is_lent",
         "last_active_ns",
         "last_header",
-        "mute_state",
         "outbox",
         "reading",
         "recv_into",
-        "request",
         "rest",
         "send",
         "throttle",
         "transport",
-        "unsent",
         "warming",
         "writing",
     )
@@ -88,10 +91,9 @@ class ServerConnection:
         self.fd = transport.fileno()
         self.address = address
         self.authenticator: Authenticator | None = None
-        self.mute_state = NOT_MUTED
-        self.hold = 0
+        self.flow = _flow.Flow()
         self.last_active_ns = info.opened_ns = now_ns
-        # Input: bytes that came together with an earlier request, fewer than four bytes of a size, or a part of a body.
+        # Input: bytes that came together with an earlier request, the first few bytes of a frame, or a part of a body.
         self.ahead: memoryview | None = None
         self.ahead_at = 0
         self.rest = b""
@@ -101,12 +103,9 @@ class ServerConnection:
         self.last_header: KnownHeader | None = None
         # Output.
         self.outbox = Outbox()
-        self.unsent: list[Request] = []  # answered, not yet written in full
         self.warming: FileRange | None = None
         self.is_lent = False  # a thread that has lost the baton still uses the outbox and the socket
         # Service.
-        self.request: Request | None = None  # handed over, not yet answered
-        self.in_service = False  # the reader's serving loop is at work on this connection
         self.throttle: Timer | None = None
         self.reading = False  # registered with the loop
         self.writing = False
@@ -120,3 +119,25 @@ class ServerConnection:
                 arrived.write(piece[:count])
         arrived.seek(0)
         self.recv_into, self.buffers_input, self.has_input = arrived.readinto, True, lambda: True
+
+    # Released names for parts of `flow`.
+
+    @property
+    def mute_state(self) -> int:
+        return _MUTE_STATES[self.flow.pauses & _MUTING]
+
+    @property
+    def hold(self) -> int:
+        return self.flow.pauses & ~_MUTING
+
+    @property
+    def in_service(self) -> bool:
+        return self.flow.in_service
+
+    @property
+    def request(self) -> Request | None:
+        return self.flow.owed[-1] if self.flow.owed else None
+
+    @property
+    def unsent(self) -> list[Request]:
+        return self.flow.unsent

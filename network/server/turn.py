@@ -86,7 +86,7 @@ class Turn:
     def _close(self, requests: list[Request]) -> None:
         for request in requests:
             request.release_buffer()
-            if request.link.request is request:
+            if request in request.link.flow.owed:
                 self._table.close(request.link)
         self.finish()
 

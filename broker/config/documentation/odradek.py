@@ -71,6 +71,9 @@ KEYS: dict[str, str] = {
     "odradek.remote.store.request.timeout.ms": "Tiered storage: time allowed for one call to the store, in ms.",
     "odradek.remote.store.secret.access.key": "Tiered storage: secret access key for an s3:// store.",
     "odradek.remote.store.session.token": "Tiered storage: session token that belongs to temporary keys.",
+    "odradek.max.in.flight.writes.per.connection": "How many Produce or OffsetCommit requests of a connection may be "
+    "appended and wait for their replicas together. With 1, the broker reads a request only after it has responded "
+    "to the previous one, as Apache Kafka does.",
     "odradek.request.hold.max.ms": "How long a request may wait for work under way, such as a topic's creation or a "
     "transaction's markers, instead of getting a retriable error, in ms. With 0, the broker responds at once, as "
     "Apache Kafka does.",

@@ -68,8 +68,8 @@ class Decision:
 
 
 class Decisions:
-    """The decisions for one state of the metadata. Lock-free: a connection has one request at a time, and threads that
-    add at once may miscount until all is forgotten."""
+    """The decisions for one state of the metadata. Lock-free: a connection starts one request at a time, and threads
+    that add at once may miscount until all is forgotten."""
 
     __slots__ = ("_broker", "_cost", "by_connection", "partitions", "snapshot")
 

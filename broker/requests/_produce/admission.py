@@ -47,7 +47,9 @@ class Topic(NamedTuple):
     head: bytes | None
     """Its first bytes in a response; None if the codec has read the request."""
     batches: dict[Route, CheckedBatch]
-    """Those that go to their logs."""
+    """Those that go to their logs. While the request waits, only the keys remain."""
+    sent: dict[int, Any]
+    """The records by partition; while the request waits, their sizes."""
 
 
 class Produce:
@@ -123,7 +125,7 @@ def admit(
         stop = faults if refusal is None else EVERYTHING
         watched = stop | TRANSACTIONAL
         batches: dict[Route, CheckedBatch] = {}
-        produce.topics.append(_new(Topic, (key, name, head, batches)))
+        produce.topics.append(_new(Topic, (key, name, head, batches, sent)))
         for index, records in sent.items():
             route = known.get(index) or routes.find(key, index)
             try:

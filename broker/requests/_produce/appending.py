@@ -8,6 +8,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Sequence
 from functools import partial
+from operator import attrgetter
 from typing import Any, Final
 
 from odradek.broker.replication._availability import Availability
@@ -17,12 +18,14 @@ from odradek.broker.requests._produce.admission import Produce
 from odradek.broker.requests._produce.responses import fail, respond_to_all
 from odradek.broker.requests._produce.routes import Route
 from odradek.broker.requests._produce.transactions import waits_for_verification
+from odradek.broker.requests._produce.waiting import begin_wait
 from odradek.broker.requests.context import BrokerContext
 from odradek.log.partition._leader_appends import Run
 from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol.errors import ErrorCode
 
 _CLIENT: Final = AppendOrigin.CLIENT
+_IS_AHEAD: Final = attrgetter("request.is_ahead")
 
 Waits = list[tuple[Route, list[_Waiter]]]
 """The written batches with acks=all that the replicas do not have yet, in log order for each partition."""
@@ -112,6 +115,8 @@ def _fail_late(produces: Sequence[Produce], waits: Waits, availability: Availabi
 def finish(broker: BrokerContext, produces: Sequence[Produce], waits: Waits) -> None:
     """Respond to each request, now or when its batches in `waits` are replicated, have failed or have timed out."""
     if not waits:
+        for produce in filter(_IS_AHEAD, produces):  # its response waits for earlier ones
+            begin_wait(broker, produce)
         respond_to_all(broker, produces)
         return
     by_timeout: dict[tuple[Route, int], list[Any]] = {}
@@ -122,6 +127,8 @@ def finish(broker: BrokerContext, produces: Sequence[Produce], waits: Waits) -> 
             by_timeout.setdefault((route, produce.timeout_ms), []).append(waiter)
     done, now_ns = [], produces[0].request.responder.now_ns()
     for produce in produces:
+        if produce.waiting or produce.request.is_ahead:
+            begin_wait(broker, produce)
         if produce.waiting:
             produce.request.local_done_ns = produce.request.local_done_ns or now_ns
         else:

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from odradek.broker.requests._holds.topics import holds_for_news, is_known
 from odradek.broker.requests._produce.admission import Produce
 from odradek.broker.requests._produce.routes import Routes
-from odradek.broker.requests._produce.wire import Parsed
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.errors import ErrorCode
 
@@ -15,12 +14,11 @@ if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
 
 
-def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce, parsed: Parsed) -> bool:
+def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce) -> bool:
     """Whether a request with `failures` is held. Nothing of it has been appended."""
-    *_, topics = parsed
     unknown = [
         (key, index)
-        for key, _, sent in topics
+        for key, _, _, _, sent in produce.topics
         for index in sent
         if not is_known(routes.snapshot, key, index) and _may_come(broker, produce, key)
     ]
