@@ -85,9 +85,6 @@ class Surroundings(NamedTuple):
 class GroupCoordinator:
     """The coordinator of the groups whose partitions this broker leads. Thread-safe."""
 
-    on_load: Callable[[int], None] = staticmethod(lambda partition: None)
-    """This is called when a load has ended, whatever its outcome."""
-
     def __init__(
         self,
         log: CoordinatorLog,
@@ -108,6 +105,8 @@ class GroupCoordinator:
         clock, chance, self._scheduler, self._rebalances, self._heartbeats, self._metrics = surroundings
         new_id = new_id or (lambda: str(random_uuid(chance)))
         self.config = config
+        self.on_load: Callable[[int], None] = lambda partition: None
+        """This is called when a load has ended, whatever its outcome."""
         self._lanes = Lanes(self._scheduler)
         self._expiring: set[int] = set()
         """The partitions whose lane has a round of the expiry. Lock-free: one task adds, and each round discards."""
@@ -148,7 +147,11 @@ class GroupCoordinator:
             self._share = self._keepers[GroupType.SHARE] = ShareGroupCoordinator(
                 self.owned, writer, topics, self._heartbeats, self._scheduler, clock, meters, share_services
             )
-        self.offsets = OffsetService(
+        self.offsets = self._new_offset_service(consumer_config)
+        self.admin = self._new_admin(_is_free)
+
+    def _new_offset_service(self, consumer_config: ConsumerGroupConfig) -> OffsetService:
+        return OffsetService(
             self.owned,
             self._commits,
             self.removal,
@@ -156,10 +159,12 @@ class GroupCoordinator:
             lambda: consumer_config.is_served,
             consumer_config.has_kafka4,
         )
-        self.admin = GroupAdmin(
+
+    def _new_admin(self, is_free: Callable[[TracedLock], bool]) -> GroupAdmin:
+        return GroupAdmin(
             self.owned,
             self.removal,
-            lambda group: _is_blocked(self.partition_for(group.group_id)) or not _is_free(group.lock),
+            lambda group: self._is_blocked(self.partition_for(group.group_id)) or not is_free(group.lock),
         )
 
     @property
