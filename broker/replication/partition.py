@@ -15,7 +15,7 @@ from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.history import history_at_adoption, store_history
 from odradek.broker.replication._replica.machine import Replica
-from odradek.broker.replication._replica.start import take_over_start
+from odradek.broker.replication._replica.start import prepare_start_to_follow, take_over_start
 from odradek.broker.replication._replica.state import StoreWait
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
@@ -237,6 +237,7 @@ class Partition:
             log = self._ensure_log(topic_id, is_new=state.is_new)
             if state.leader >= 0:
                 self._cut_at_gap(log, in_isr=self.environment.broker_id in state.isr)
+                prepare_start_to_follow(log, self.replica.state.guidance)
                 self.replica.take(events.Follows(state.leader, state.leader_epoch))
             else:
                 self.replica.take(events.LeaderGone(state.leader_epoch, log.high_watermark))

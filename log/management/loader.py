@@ -129,8 +129,7 @@ def open_log(
     if not (options.clean or epochs.is_empty):
         epochs.is_durable = False  # the same holds for this file
     log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
-    log._stored_start, log._stored_front = loaded.stored
-    log.notes.start_epoch = loader.start_epoch
+    log._stored_start, log._stored_front, log._stored_epoch = loaded.stored
     log.change_start(loaded)
     loader.checks.record(log)
     if log.start.passed and kind is DirectoryKind.CURRENT and env._records_starts:
@@ -216,7 +215,7 @@ class _Loader:
             begins = self._start_by_epochs(first) if remote_start is None else remote_start
             local_front = 0 if watched(os.path.exists, self._in_dir(START_CHECKPOINT)) else first
         return Loaded(
-            Stored(self.stored_start, read_missing_front(self.directory)),
+            Stored(self.stored_start, read_missing_front(self.directory), self.start_epoch),
             max(self.options.log_start_offset, begins),
             end,
             is_rewritten=self._is_rewritten(end),
@@ -225,7 +224,7 @@ class _Loader:
         )
 
     def _is_rewritten(self, end: int) -> bool:
-        """A start beyond the end deletes every record, so the batches are asked too, whose epochs cannot be lost."""
+        """For a start beyond the end, the last batches are asked too, since their epochs cannot be lost."""
         last = max((each.base_offset for each in self.segments if each.size), default=end)
         batches = _batch_epochs(self.segments, last, end) if last < end < self.stored_start else ()
         if any(epoch > self.start_epoch for epoch, _ in batches):

@@ -28,8 +28,6 @@ class CatchUp:
 class LogNotes:
     as_loaded: tuple[int, int, int] | None = None
     """Its end offset, size and fingerprint before retention and the cleaner began; until they have been compared."""
-    start_epoch: int = -1
-    """`recorded-log-start` has this leader epoch. A log whose records are all deleted may know of no other."""
     catch_up: CatchUp | None = None
     has_history_mark: bool = False
     """Whether the directory has the file of `_history_mark.py`."""

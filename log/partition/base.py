@@ -52,6 +52,7 @@ class LogBase:
         "_first_unstable",
         "_high_watermark",
         "_kind",
+        "_stored_epoch",
         "_stored_front",
         "_stored_start",
         "env",
@@ -84,6 +85,7 @@ class LogBase:
         """Lock-free: `_start/owner.py` replaces it as a whole."""
         self._stored_start = log_start_offset
         self._stored_front: range | None = NO_FRONT
+        self._stored_epoch = -1
         self.missing = NOTHING_MISSING
         """Lock-free: replaced as a whole, under `files_lock`."""
         self.notes = LogNotes()

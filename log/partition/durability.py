@@ -69,6 +69,10 @@ class LogDurability(LogBase):
 
     # ---- recorded start
 
+    @property
+    def _stored(self) -> Stored:
+        return Stored(self._stored_start, self._stored_front, self._stored_epoch)
+
     def store_start_soon(self) -> None:
         """Or a kill would bring deleted records back until the next checkpoint, which may be a minute away."""
         if self.env._records_starts:
@@ -76,19 +80,17 @@ class LogDurability(LogBase):
 
     def store_start(self) -> None:
         """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""
-        if (self._stored_start, self._stored_front) == self.start.to_store or not self.env._records_starts:
+        if self._stored == self.start.to_store or not self.env._records_starts:
             return
         with self.io("recording the log start offset"), self.files_lock:
             wanted = self.start.to_store
-            while not self.offline and (stored := Stored(self._stored_start, self._stored_front)) != wanted:
-                start, front = stored.towards(wanted)
-                if start != stored.recorded:
-                    if (epoch := self.latest_epoch) is not None:
-                        self.notes.start_epoch = epoch
-                    _write_recorded_start(self.directory, start, self.notes.start_epoch)
+            while not self.offline and (stored := self._stored) != wanted:
+                start, front, epoch = stored.towards(wanted)
+                if front == stored.front:
+                    _write_recorded_start(self.directory, start, epoch)
                 else:
                     write_missing_front(self.directory, front or NO_FRONT)
-                self._stored_start, self._stored_front = start, front
+                self._stored_start, self._stored_front, self._stored_epoch = start, front, epoch
 
     # ---- topic id
 

@@ -16,6 +16,7 @@ from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.partition import Partition
 from odradek.log.management._splice import record_lost_front
 from odradek.log.partition._damage import announce
+from odradek.log.partition._start.events import StartedOver
 from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("broker.replication.follower.fetcher")
@@ -32,8 +33,7 @@ def epoch_to_compare(log: PartitionLog) -> int | None:
     A log whose records are all deleted may only know the epoch of that deletion. If it kept a start below which an
     unclean leader has written new records, it would delete them everywhere once it leads.
     """
-    is_emptied = log.latest_epoch is None and 0 < log.recorded_start == log.log_end_offset
-    return log.notes.start_epoch if is_emptied and log.notes.start_epoch >= 0 else log.latest_epoch
+    return log.start.last_epoch(log.log_end_offset) if log.latest_epoch is None else log.latest_epoch
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,9 +56,7 @@ class FollowerCuts:
         else:
             partition.truncate_fully_and_start_at(leader_start)
         log = partition.log or log
-        log.notes.start_epoch = partition.leader_epoch
-        log.maybe_increment_log_start_offset(recorded, "leader offset increment")
-        log.store_start()  # or after a kill, the missing files would look like a loss
+        log.change_start(StartedOver(recorded, partition.leader_epoch))
         if is_questionable(log):
             announce(log)  # the leader may have passed missing files
 

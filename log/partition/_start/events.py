@@ -1,4 +1,4 @@
-"""What can happen to the start of a log. Each event carries all the facts that `machine.py` needs."""
+"""What can happen to the start of a log. `machine.py` needs only an event and the latest leader epoch."""
 
 from __future__ import annotations
 
@@ -117,6 +117,22 @@ class DeletionChecked(NamedTuple):
     absent: tuple[int, ...]
 
 
+# ---- a follower
+
+
+class Following(NamedTuple):
+    """The replica is about to follow. The controller reports the leader epoch of an unclean election, or -1."""
+
+    unclean_epoch: int
+
+
+class StartedOver(NamedTuple):
+    """The follower has emptied its log, and begins where its leader does, which has deleted below this offset."""
+
+    deleted_below: int
+    leader_epoch: int
+
+
 # ---- a follower that `asks_leader`
 
 
@@ -139,5 +155,6 @@ class LeaderAnswered(NamedTuple):
 
 Event = (
     Loaded | Inherited | Moved | Deleted | Passed | Found | Cutting | Placed | CopiesAnswered | Assigned
-    | Elected | FollowersFetched | DeletionChecked | LeaderAsked | LeaderPassed | LeaderAnswered
+    | Elected | FollowersFetched | DeletionChecked
+    | Following | StartedOver | LeaderAsked | LeaderPassed | LeaderAnswered
 )  # fmt: skip

@@ -37,10 +37,14 @@ class Step(NamedTuple):
         return Step(self.start, self.effects | effect)
 
 
-def step(start: Start, event: events.Event) -> Step:
-    done = RULES[type(event)](start, event)
-    is_stored = isinstance(event, events.Loaded) or done.start.to_store == start.to_store
-    return done if is_stored else done.also(Effect.STORE_SOON)
+def step(start: Start, event: events.Event, latest_epoch: int | None = None) -> Step:
+    """A recorded start that moves takes the log's latest leader epoch, if there is one."""
+    after, effects = RULES[type(event)](start, event)
+    if isinstance(event, events.Loaded):
+        return Step(after, effects)
+    if after.recorded != start.recorded and latest_epoch is not None:
+        after = after._replace(epoch=latest_epoch)
+    return Step(after, effects if after.to_store == start.to_store else effects | Effect.STORE_SOON)
 
 
 def _pass(start: Start, offset: int) -> Step:
@@ -60,14 +64,19 @@ def _forget_from(start: Start, offset: int) -> Start:
 
 
 def _load(_: Start, loaded: events.Loaded) -> Step:
-    stored, front = loaded.stored
-    # A power cut can take the end of the log below a start that was synced. What is left of a deletion stays deleted.
-    kept = stored if stored <= loaded.end else min(loaded.stored.deleted_below, loaded.end)
+    """A start beyond the end explains why the log begins where it does, but deletes nothing that the log would serve.
+
+    A power cut may have taken the end of a purged log. However, the files look the same if a release that ignores the
+    start has cut the log, and has then fetched records that nobody deleted.
+    """
+    stored, front, epoch = loaded.stored
+    kept = stored if stored <= loaded.end else min(loaded.stored.deleted_below, loaded.begins, loaded.end)
     recorded = max(loaded.vouched, 0 if loaded.is_rewritten else kept)
     offset = max(loaded.begins, recorded)
     deleted_below = Stored(recorded, front).deleted_below
     missing_below = front.stop if front and recorded < front.stop else 0
-    start = Start(deleted_below, recorded, offset, missing_below, has_local_front=loaded.local_front > offset)
+    has_local_front = loaded.local_front > offset
+    start = Start(deleted_below, recorded, offset, missing_below, has_local_front=has_local_front, epoch=epoch)
     # A higher start on the disk would delete the records that take its offsets.
     return Step(start, Effect.STORE_NOW if recorded < stored else Effect.NONE)
 
@@ -146,6 +155,20 @@ def _check_deletion(start: Start, checked: events.DeletionChecked) -> Step:
 # ---- a follower
 
 
+def _follow(start: Start, following: events.Following) -> Step:
+    """Release 0.6.0 stored no epoch when a follower started over. Epoch 0 is the only one that cannot be too late.
+
+    Without an unclean election there is nothing to find, and the guess could bring deleted records back.
+    """
+    must_guess = start.recorded > 0 and start.epoch < 0 <= following.unclean_epoch
+    return Step(start._replace(epoch=0) if must_guess else start)
+
+
+def _start_over(start: Start, started: events.StartedOver) -> Step:
+    """The start is stored at once, or the missing files would look like a loss after a kill."""
+    return _delete(start._replace(epoch=started.leader_epoch), started.deleted_below).also(Effect.STORE_NOW)
+
+
 def _ask_leader(start: Start, asked: events.LeaderAsked) -> Step:
     """The question is stored, since the files may return before there is an answer."""
     if not start.misses_files(asked.front):
@@ -177,6 +200,8 @@ RULES: dict[type[events.Event], Callable[[Start, Any], Step]] = {
     events.Elected: _elect,
     events.FollowersFetched: _hear_followers,
     events.DeletionChecked: _check_deletion,
+    events.Following: _follow,
+    events.StartedOver: _start_over,
     events.LeaderAsked: _ask_leader,
     events.LeaderPassed: _follow_leader,
     events.LeaderAnswered: _end_question,

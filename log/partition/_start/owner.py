@@ -16,11 +16,14 @@ _stepping = threading.Lock()
 class HasStart(Protocol):
     start: Start
 
+    @property
+    def latest_epoch(self) -> int | None: ...
+
 
 def take(log: HasStart, event: Event) -> Effect:
     """Only changes the value, and so never blocks. `PartitionLog.change_start` also carries out the log's effects."""
     with _stepping:
-        start, effects = step(log.start, event)
+        start, effects = step(log.start, event, log.latest_epoch)
         if start != log.start:
             log.start = start
     return effects

@@ -26,10 +26,11 @@ from odradek.log.files._missing_front import NO_FRONT
 
 
 class Stored(NamedTuple):
-    """The contents of `recorded-log-start` and `missing-log-front`. The latter is None if it is damaged."""
+    """The contents of `recorded-log-start` and `missing-log-front`. `front` is None if the latter is damaged."""
 
     recorded: int = 0
     front: range | None = NO_FRONT
+    epoch: int = -1
 
     @property
     def deleted_below(self) -> int:
@@ -42,7 +43,7 @@ class Stored(NamedTuple):
     def towards(self, wanted: Stored) -> Stored:
         """The contents after one more file is written. A crash there must not make passed records look deleted."""
         if wanted.recorded < self.recorded or wanted.front == self.front:
-            return self._replace(recorded=wanted.recorded)
+            return wanted._replace(front=self.front)
         return self._replace(front=wanted.front)
 
 
@@ -71,6 +72,8 @@ class Start(NamedTuple):
     """A leader has no deletion below this offset to tell ZooKeeper of."""
     has_local_front: bool = False
     """The log is tiered, and neither a local deletion nor the store explains why its first segment begins so late."""
+    epoch: int = -1
+    """The log was in this leader epoch when `recorded` last moved, so the start says nothing about later records."""
 
     @property
     def passed(self) -> range:
@@ -86,7 +89,11 @@ class Start(NamedTuple):
 
     @property
     def to_store(self) -> Stored:
-        return Stored(self.recorded, range(self.deleted_below, max(self.recorded, self.missing_below)))
+        return Stored(self.recorded, range(self.deleted_below, max(self.recorded, self.missing_below)), self.epoch)
+
+    def last_epoch(self, end: int) -> int | None:
+        """The leader epoch that stands in for those of the records, if the log ends at its recorded start."""
+        return self.epoch if 0 < self.recorded == end and self.epoch >= 0 else None
 
     def drops(self, segment_end: int) -> bool:
         """Whether a closed segment leaves the log. It is set aside if it has `undeleted` records, and else deleted."""

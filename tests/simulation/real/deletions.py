@@ -9,6 +9,7 @@ from odradek.controller.zk import paths
 from odradek.controller.zk._eligible import eligibility_path
 from odradek.controller.zk._registrations import REGISTRATIONS
 from odradek.controller.zk.ops import Delete, SetData
+from odradek.log.files.checkpoint import _checked_text
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.files import File
 from tests.simulation.real.lost_data import EPOCHS, script
@@ -128,8 +129,13 @@ def an_earlier_start_deletes_no_records_that_took_its_offsets(site):
     site.check_whole(2, 3)
 
 
-@script
-def a_replica_that_deleted_all_its_records_fetches_those_that_took_their_offsets(site):
+def _store_start(site, number, offset, epoch):
+    with site.disk(number) as (_, log):
+        log.names["recorded-log-start"] = File(_checked_text([str(offset), str(epoch)]))
+
+
+def _reuse_deleted_offsets(site):
+    """Broker 1 deletes all 30 records and stops. Broker 2 has only 10 of them, and takes 40 others."""
     site.begin(10, min_insync_replicas=1)
     site.stop(3, 2)
     site.produce(20)
@@ -140,10 +146,61 @@ def a_replica_that_deleted_all_its_records_fetches_those_that_took_their_offsets
     assert site.elect(1) == 0
     site.values[10:], site.first = [], 10
     site.produce(40)
+
+
+def _returns_and_leads_without_loss(site):
     site.start(1, 3)
     site.settle(1, 2, 3)
     assert site.elect(0) == 0
     site.check_whole(1, 2, 3)
+
+
+@script
+def a_replica_that_deleted_all_its_records_fetches_those_that_took_their_offsets(site):
+    _reuse_deleted_offsets(site)
+    _returns_and_leads_without_loss(site)
+
+
+def _start_over_at(site, offset):
+    with site.disk() as (_, log):
+        log.names = {name: node for name, node in log.names.items() if not name.startswith(("0", EPOCHS))}
+        log.names[f"{offset:020}.log"] = File(b"")
+
+
+@script
+def a_start_without_an_epoch_is_compared_after_an_unclean_election(site):
+    """Release 0.6.0 leaves these files when a follower starts over."""
+    _reuse_deleted_offsets(site)
+    _start_over_at(site, 30)
+    _store_start(site, 1, 30, -1)
+    _returns_and_leads_without_loss(site)
+
+
+@script
+def a_start_without_an_epoch_stays_after_clean_elections(site):
+    site.begin(10)
+    site.stop(1)
+    site.produce(10)
+    _start_over_at(site, 20)
+    _store_start(site, 1, 20, -1)
+    site.start(1)
+    site.settle(1, 2, 3)
+    if site.log(1).log_start_offset != 20:
+        raise InvariantBroken(Invariant.NO_SECOND_COPY, "broker 1 has fetched its deleted records again")
+
+
+@script
+def a_stale_start_beyond_the_end_deletes_nothing_and_is_no_damage(site):
+    site.begin()
+    site.delete_records(30)
+    site.wait(lambda: site.log(1).local.segments.first_base_offset > 0)
+    site.stop(3, 2, 1)
+    _store_start(site, 1, 50, 9)
+    site.start(1, 2, 3)
+    _stays_deleted(site, 1)
+    site.check_whole(1, 2, 3)
+    if _damage_found(site):
+        raise InvariantBroken(Invariant.NO_FALSE_ALARM, "broker 1 takes its deleted records for damage")
 
 
 @script

@@ -25,7 +25,7 @@ class StartReplay:
 
     def _noted(self, log, event):
         is_first = isinstance(event, events.Loaded)
-        self._replayed[log] = step(NEW if is_first else self._replayed[log], event).start
+        self._replayed[log] = step(NEW if is_first else self._replayed[log], event, log.latest_epoch).start
         effects = self._take(log, event)
         try:
             self._check(log)

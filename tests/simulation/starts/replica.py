@@ -8,6 +8,8 @@ from odradek.log.partition._start.machine import Effect
 from odradek.log.partition._start.value import NEW, Front, Start, Stored
 
 END = 6
+EPOCH = 0
+"""The model only tells whether a replica knows a leader epoch, so one number serves for all."""
 
 
 class Broken(AssertionError):
@@ -21,8 +23,8 @@ def segments(start, end=END):
 
 
 @lru_cache(maxsize=None, typed=True)
-def checked_step(start, event):
-    after, effects = machine.step(start, event)
+def checked_step(start, event, latest_epoch):
+    after, effects = machine.step(start, event, latest_epoch)
     if not after.deleted_below <= after.recorded <= after.offset:
         raise Broken(f"{event} leaves the offsets out of order: {after}")
     has_fallen = after.deleted_below < start.deleted_below or after.recorded < start.recorded
@@ -58,14 +60,22 @@ class Replica(NamedTuple):
     def stored_from(self):
         return max(self.start.recorded, self.files[0][0])
 
+    @property
+    def latest_epoch(self):
+        return EPOCH if self.stored_from < self.end else None
+
+    @property
+    def can_compare(self):
+        return self.start.recorded < self.end or self.start.last_epoch(self.end) is not None
+
     def front(self, is_leader=False):
         return Front(self.stored_from, self.start.offset, self.files[0][0] > self.start.offset, is_leader, 3)
 
     def effects(self, event):
-        return checked_step(self.start, event)[1]
+        return checked_step(self.start, event, self.latest_epoch)[1]
 
     def take(self, event):
-        start, effects = checked_step(self.start, event)
+        start, effects = checked_step(self.start, event, self.latest_epoch)
         after = self._replace(start=start, is_due=self.is_due or Effect.STORE_SOON in effects)
         return after.store() if Effect.STORE_NOW in effects else after
 

@@ -4,8 +4,9 @@ A sequence has a bounded number of disturbances, which are orders and faults. Be
 number of their own steps in any order, so a replica that takes none is absent. All records count as committed, and no
 log is tiered or compacted; `histories.py` covers those on whole brokers.
 
-The model has no leader epochs, and assumes that they do their job: a replica that has diverged finds the place at its
-next fetch and does not lead before, and a start in ZooKeeper does not apply to reused offsets.
+A replica that has diverged does not lead before its next fetch. It then finds the place, unless it ends at its recorded
+start and that has no leader epoch. No epoch exposes a stale start on a disk, but the model assumes that a start in
+ZooKeeper does not apply to reused offsets.
 """
 
 from collections import deque
@@ -15,7 +16,8 @@ from typing import NamedTuple
 
 from odradek.log.partition._start import events
 from odradek.log.partition._start.machine import Effect
-from tests.simulation.starts.replica import END, Broken, Replica, checked_step, segments
+from odradek.log.partition._start.value import Stored
+from tests.simulation.starts.replica import END, EPOCH, Broken, Replica, checked_step, segments
 
 
 class Limit(Enum):
@@ -24,6 +26,8 @@ class Limit(Enum):
     UNSTORED = "crashes before it has stored a deletion"
     UNTOLD = "already started after the deleted records"
     INHERITED = "counts as a deletion once no replica starts earlier"
+    POWER_CUT = "leaves a log that ends below its recorded start"
+    STALE = "takes the missing or hidden records for deleted"
 
 
 class World(NamedTuple):
@@ -78,6 +82,7 @@ class Cluster:
             *product([self.delete_some, self.delete_all], leader),
             *product([self.expire, self.kill, self.kill_while_storing, self.cut_power], anyone),
             *product([self.park, self.park_but_for_seal, self.put_back, self.change_checkpoint], anyone),
+            *product([self.roll_back], anyone),
             *product([self.elect, self.wipe], followers),
         ]
 
@@ -150,13 +155,15 @@ class Cluster:
     def fetch(self, world, at):
         it, leader = world.replicas[at], world.leader
         if it.diverges_at < END:
-            return world.put(at, it.cut(min(it.diverges_at, it.end))._replace(diverges_at=END))
+            it = it.take(events.Following(unclean_epoch=EPOCH))
+            it = it.cut(min(it.diverges_at, it.end)) if it.can_compare else it
+            return world.put(at, it._replace(diverges_at=END))
         if it.start.offset < it.end < leader.start.offset and not leader.start.is_inherited:
             world = world.put(0, leader := leader.reveal(it.start.offset))
         if it.end < leader.start.offset:
             if not it.start.overtaken(range(it.first, it.end), leader.start.deleted_below):
                 world.unlink(it.files)
-            it = it.start_over(leader.start.offset)
+            it = it.start_over(leader.start.offset).take(events.StartedOver(leader.start.deleted_below, EPOCH))
         elif it.end < leader.stored_from:
             return None
         else:
@@ -220,7 +227,19 @@ class Cluster:
         return self._restart(world, at, it.half_stored(events.Cutting(it.diverges_at)))
 
     def cut_power(self, world, at):
-        return self._restart(world, at, world.replicas[at].shortened(2))
+        it = world.replicas[at].shortened(2)
+        if it.loaded().start.deleted_below < min(it.stored.deleted_below, it.first):
+            raise Broken("deleted files look lost")
+        if Limit.POWER_CUT in self.limits and it.end < it.stored.recorded:
+            it = it._replace(may_forget=True)
+        return self._restart(world, at, it)
+
+    def roll_back(self, world, at):
+        """A release that ignores the stored start has cut a longer log, and has fetched the present records."""
+        it = world.replicas[at].checkpointed()
+        if Limit.STALE in self.limits and it.start.deleted_below < max(it.start.offset, it.first):
+            return None
+        return self._restart(world, at, it._replace(stored=Stored(END + 1, epoch=EPOCH)))
 
     def wipe(self, world, at):
         it = world.replicas[at]
@@ -267,6 +286,12 @@ def purged():
     return [Cluster().delete_some(World(), 0)]
 
 
+def purged_again():
+    """Retention has deleted the first segment everywhere, and the leader has then purged some of the second."""
+    trimmed = Replica().take(events.Deleted(2)).holding(segments(2)).checkpointed()
+    return [Cluster().delete_some(World((trimmed,) * 3), 0)]
+
+
 def parked():
     """The first files are gone on every replica."""
     return [World((_PARKED.loaded(),) * 3)]
@@ -287,6 +312,12 @@ def expired():
     """The leader's retention has deleted the segment that its followers lack."""
     follower = _PARKED.loaded()._replace(heard=2)
     return [Cluster().expire(World((Replica(), follower, follower)), 0)]
+
+
+def started_over():
+    """All records are deleted. One follower has missed that, and the other has started over under release 0.6.0."""
+    follower = Replica(stored=Stored(END)).holding(segments(END)).loaded()
+    return [Cluster().delete_all(World((Replica(), follower, _BEHIND)), 0)]
 
 
 def upgraded():

@@ -15,6 +15,8 @@ from tests.simulation.starts.sequences import (
     lagging,
     parked,
     purged,
+    purged_again,
+    started_over,
     upgraded,
 )
 from tests.support.paths import ROOT
@@ -31,10 +33,10 @@ def test_short_sequences_keep_the_invariants(beginnings, disturbances):
     ("beginnings", "disturbances", "is_coarse"),
     [
         *((each, 3, COARSE) for each in (purged, parked, lagging)),
-        *((each, 2, COARSE) for each in (emptied, expired)),
+        *((each, 2, COARSE) for each in (emptied, expired, started_over)),
         (upgraded, 1, COARSE),
         (healthy, 2, FINE),
-        *((each, 1, FINE) for each in (parked, lagging)),
+        *((each, 1, FINE) for each in (parked, lagging, purged_again)),
         (upgraded, 0, FINE),
     ],
 )
@@ -52,11 +54,14 @@ def test_each_limit_is_needed_and_stated_in_the_manual(limit):
         Limit.UNSTORED: (purged, 1, FINE),
         Limit.UNTOLD: (expired, 2, COARSE),
         Limit.INHERITED: (upgraded, 0, COARSE),
+        Limit.POWER_CUT: (purged, 1, FINE),
+        Limit.STALE: (parked, 1, COARSE),
     }
     beginnings, disturbances, is_coarse = searches[limit]
     with pytest.raises(Broken, match="deleted records"):
         explore(beginnings, disturbances, set(Limit) - {limit}, is_coarse=is_coarse)
-    assert limit.value in " ".join((ROOT / "docs/concepts/replication.md").read_text().split())
+    pages = ("concepts/replication.md", "development/log-start.md")
+    assert any(limit.value in " ".join((ROOT / "docs" / page).read_text().split()) for page in pages)
 
 
 def before(patch, kind, change):
@@ -75,9 +80,12 @@ def epochs_that_begin_in_any_segment_explain_missing_ones(patch):
 
 def an_inherited_start_is_not_stored(patch):
     step = machine.step
-    patch.setattr(
-        machine, "step", lambda at, it: Step(step(at, it).start) if type(it) is events.Inherited else step(at, it)
-    )
+
+    def without_effects(start, event, epoch):
+        done = step(start, event, epoch)
+        return Step(done.start) if type(event) is events.Inherited else done
+
+    patch.setattr(machine, "step", without_effects)
 
 
 def files_that_are_lost_at_an_upgrade_are_inherited(patch):
@@ -103,6 +111,14 @@ def the_front_is_always_written_first(patch):
     )
 
 
+def a_start_beyond_the_end_deletes_up_to_that_end(patch):
+    before(patch, events.Loaded, lambda _, it: it._replace(begins=it.end) if it.stored.recorded > it.end else it)
+
+
+def a_start_without_an_epoch_is_never_compared(patch):
+    before(patch, events.Following, lambda _, it: it._replace(unclean_epoch=-1))
+
+
 @pytest.mark.parametrize(
     ("fault", "beginnings", "disturbances", "message"),
     [
@@ -115,6 +131,8 @@ def the_front_is_always_written_first(patch):
         (files_that_are_lost_at_an_upgrade_are_inherited, upgraded, 0, "undeleted records count as deleted"),
         (hidden_records_are_not_set_aside, lagging, 1, "are deleted with undeleted records"),
         (the_front_is_always_written_first, emptied, 2, "undeleted records count as deleted"),
+        (a_start_beyond_the_end_deletes_up_to_that_end, healthy, 1, "undeleted records count as deleted"),
+        (a_start_without_an_epoch_is_never_compared, started_over, 1, "undeleted records count as deleted"),
     ],
 )
 def test_a_fault_that_is_put_back_is_found(monkeypatch, fault, beginnings, disturbances, message):
@@ -125,5 +143,5 @@ def test_a_fault_that_is_put_back_is_found(monkeypatch, fault, beginnings, distu
 
 def test_a_power_cut_shows_a_start_that_is_discarded(monkeypatch):
     before(monkeypatch, events.Loaded, lambda _, it: it._replace(is_rewritten=it.stored.recorded > it.end))
-    with pytest.raises(Broken, match="deleted records return"):
-        explore(purged, 1)
+    with pytest.raises(Broken, match="deleted files look lost"):
+        explore(purged_again, 1)

@@ -7,6 +7,7 @@ from odradek.log.background import DELAY_MS
 from odradek.log.files.checkpoint import _read_recorded_start, _write_recorded_start
 from odradek.log.partition import _cuts, durability
 from odradek.log.partition._damage import stored_from
+from odradek.log.partition._start.events import Moved
 from odradek.log.partition.retention import delete_old_segments
 from odradek.log.tools.verify import Severity, Verifier
 from tests.unit.log.harness import append, contents, files_of
@@ -150,7 +151,7 @@ def test_a_purge_during_a_write_is_stored_by_the_next_one(tmp_path, monkeypatch)
 
 
 @pytest.mark.parametrize("has_cut_epochs", [False, True])
-def test_a_power_cut_that_ends_the_log_below_its_start_keeps_the_deletion_up_to_that_end(tmp_path, has_cut_epochs):
+def test_a_power_cut_that_ends_the_log_below_its_start_keeps_the_deletion_of_whole_segments(tmp_path, has_cut_epochs):
     harness = trimmed(tmp_path, 8)
     log = opened(harness)
     purge(log, END - 1)
@@ -163,10 +164,46 @@ def test_a_power_cut_that_ends_the_log_below_its_start_keeps_the_deletion_up_to_
     for _ in range(3):
         log.close_handles()
         log = opened(harness, clean=False)
-        assert (log.deleted_below, log.log_start_offset, stored_from(log), log.log_end_offset) == (20, 20, 20, 20)
+        assert (log.deleted_below, log.log_start_offset, stored_from(log), log.log_end_offset) == (6, 6, 6, 20)
     append(log, *[b"new"] * 5, epoch=4)
     log.close_handles()
-    assert contents(opened(harness, clean=False)) == [(offset, b"new") for offset in range(20, 25)]
+    assert contents(opened(harness, clean=False)) == RECORDS[6:20] + [(offset, b"new") for offset in range(20, 25)]
+
+
+@pytest.mark.parametrize("epoch", [3, 7])
+@pytest.mark.parametrize("start", [0, 8])
+def test_a_stale_start_beyond_the_end_deletes_nothing_even_if_the_load_is_killed(tmp_path, start, epoch):
+    harness = trimmed(tmp_path / "log", start)
+    _write_recorded_start(str(harness.partition_dir), END + 2, epoch)
+
+    _, copies = killed_after_each_disk_call(harness, lambda: opened(harness, log_start_offset=start).close_handles())
+
+    assert copies
+    for each in (harness, *copies):
+        log = opened(each, clean=False, log_start_offset=start)
+        assert (delete_old_segments(log), log.deleted_below, log.log_start_offset) == (0, start, start)
+        append(log, *[b"new"] * 5, epoch=3)  # the log grows past the stale start
+        log.close_handles()
+        log = opened(each, clean=False)
+        assert contents(log, log.log_start_offset)[:-5] == RECORDS[start:]
+
+
+def test_a_start_keeps_its_epoch_if_the_log_forgets_it_before_the_write(tmp_path):
+    log = opened(filled(tmp_path))
+    purge(log, END)
+    _cuts.cut_tail(log, END)
+    log.store_start()
+    assert (log.latest_epoch, _read_recorded_start(log.directory)) == (None, (END, 3))
+
+
+def test_the_copy_of_an_emptied_log_stores_the_epoch_of_its_start(tmp_path):
+    source, copy = opened(trimmed(tmp_path / "a", END)), opened(filled(tmp_path / "b"))
+    _cuts.start_over(copy, END)
+    purge(copy, END)
+    copy.store_start()
+    copy.change_start(Moved(source.start))
+    copy.store_start()
+    assert _read_recorded_start(copy.directory) == (END, 3)
 
 
 @pytest.mark.parametrize("has_epochs", [False, True])
