@@ -31,6 +31,7 @@ from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.log._directory.log_dir import LogDir
 from odradek.log.config import LogConfig
 from odradek.log.files.open_file_bound import OpenFileBound
+from odradek.log.partition._start.value import NEW
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.record import iter_records
 from odradek.log.records.validation import check_for_follower
@@ -217,7 +218,7 @@ def test_metadata_snapshots() -> None:
 def test_fetcher_state() -> None:
     """Partitions are added, removed and looked at while a round is under way."""
     asked: list[int] = []
-    log: Any = SimpleNamespace(latest_epoch=3, log_start_offset=0, recorded_start=0, high_watermark=5, log_end_offset=5)
+    log: Any = SimpleNamespace(latest_epoch=3, start=NEW, log_start_offset=0, high_watermark=5, log_end_offset=5)
     log.parent_dir, log.topic_partition, log.env = "data", None, SimpleNamespace(disks={"data": LogDir("data")})
     partition = SimpleNamespace(log=log, replica=Replica("t-0"))
     here: Any = SimpleNamespace(get_log=lambda tp: log, log_of=lambda *_: log, get=lambda tp: partition)

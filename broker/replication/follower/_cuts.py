@@ -24,7 +24,7 @@ logger = logging.getLogger("broker.replication.follower.fetcher")
 
 def is_questionable(log: PartitionLog) -> bool:
     """Whether the log may lack records before its start, which only a leader can tell."""
-    return log.recorded_start < log.log_start_offset
+    return bool(log.start.hidden)
 
 
 def epoch_to_compare(log: PartitionLog) -> int | None:
