@@ -35,3 +35,13 @@ def test_the_changelog_has_a_section_for_each_release():
 def test_only_the_table_names_a_release_by_its_commit():
     named = [(page, found) for page in PAGES for found in re.findall("|".join(COMMITS), page.read_text("utf-8"))]
     assert named == [(TABLE, commit) for commit in COMMITS]
+
+
+def test_an_upgrade_installs_only_while_the_broker_is_stopped():
+    steps = re.findall(r"systemctl \w+ odradek|pip install --upgrade", TABLE.read_text())
+    assert steps == ["systemctl stop odradek", "pip install --upgrade", "systemctl start odradek"]
+
+
+def test_a_restore_names_the_first_release_that_reads_its_mark_before_it_starts_brokers():
+    page = (DOCS / "operations" / "lost-zookeeper.md").read_text()
+    assert "0.6.0" in re.search(r"odradek cluster mark-restored(.*?)systemctl start odradek", page, re.DOTALL)[1]
