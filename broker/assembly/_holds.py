@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from odradek.broker.assembly._purgatories import start_purgatory
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.requests._holds.transactions import PRODUCER_IDS, key_of
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.stopping import Started
@@ -21,6 +21,5 @@ def start_holds(context: BrokerContext, started: Started) -> None:
     holds.open(purgatory, max_ms)
     context.internal_topic_listeners.append(lambda name, *_: holds.named_topics.add(name))
     context.producer_ids.on_supplied = partial(holds.wake, PRODUCER_IDS)
-    context.group_coordinator.on_load = lambda number: holds.wake(TopicPartition(OFFSETS_TOPIC, number))
     context.txn_coordinator.on_load = lambda number: holds.wake(TopicPartition(TRANSACTION_TOPIC, number))
     context.txn_coordinator.store.on_change = lambda name: holds.wake(key_of(name))

@@ -13,6 +13,7 @@ from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
 from odradek.broker.groups.share.services import ShareServices
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
+from odradek.log.topic_partition import TopicPartition
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.scheduler import BackgroundScheduler
 
@@ -50,6 +51,7 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
         ),
         _is_blocked=partial(broker.replica_manager.partitions.availability.keeps_writes_away, OFFSETS_TOPIC),
         _is_free=broker.replica_manager.disks.is_free,
+        _on_load=lambda number: broker.holds.wake(TopicPartition(OFFSETS_TOPIC, number)),
     )
     coordinator.startup()
     return coordinator

@@ -98,6 +98,7 @@ class GroupCoordinator:
         topic_registry: TopicRegistry | None = None,
         _is_blocked: Callable[[int], bool] = lambda partition: False,
         _is_free: Callable[[TracedLock], bool] = lambda lock: True,
+        _on_load: Callable[[int], None] = lambda partition: None,
     ) -> None:
         """`new_id` makes the unique part of members' ids; a random uuid unless it is given. Without `share_services`
         there is no `share`, and share groups in the log are only listed. Loaded offsets are checked against
@@ -105,8 +106,7 @@ class GroupCoordinator:
         clock, chance, self._scheduler, self._rebalances, self._heartbeats, self._metrics = surroundings
         new_id = new_id or (lambda: str(random_uuid(chance)))
         self.config = config
-        self.on_load: Callable[[int], None] = lambda partition: None
-        """This is called when a load has ended, whatever its outcome."""
+        self._on_load = _on_load
         self._lanes = Lanes(self._scheduler)
         self._expiring: set[int] = set()
         """The partitions whose lane has a round of the expiry. Lock-free: one task adds, and each round discards."""
@@ -292,6 +292,10 @@ class GroupCoordinator:
                 self._keepers[group.type].on_loaded(group)
         self.removal.remove_stale(group for group in paced(groups) if isinstance(group, GroupBase))
         self.on_load(partition)
+
+    def on_load(self, partition: int) -> None:
+        """This is called when a load has ended, whatever its outcome."""
+        self._on_load(partition)
 
     def _unload(self, partition: int, leader_epoch: int | None) -> None:
         groups = self.owned.unload(partition, leader_epoch)
