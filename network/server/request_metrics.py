@@ -171,14 +171,21 @@ class RequestMetrics:
         self._converted.clear()
 
     def _feed(self, counts: Counter[tuple[Any, ...]]) -> None:
+        """Requests that have waited differ in one or two of their times, so each histogram gets its own sums."""
+        alike: dict[tuple[Any, ...], list[tuple[int, ...]]] = {}
+        for values, count in counts.items():
+            alike.setdefault(values[:5], []).append((count, *values[5:]))
         errors: Counter[tuple[int, int]] = Counter()
-        for (names, version, key, codes, client, *times), count in counts.items():
+        for (names, version, key, codes, client), rows in alike.items():
+            weights, *times = zip(*rows, strict=True)
+            count, sums = sum(weights), [_weights_by_value(column, weights) for column in times]
             for code in set(codes):  # a response may have one for each of thousands of partitions
                 errors[key, code] += count * codes.count(code)
             self.requests += count
             for name in names:
-                for histogram, value in zip(self._histograms(name, _HISTOGRAMS)[1:], times, strict=True):
-                    histogram.update(value, count)
+                for histogram, by_value in zip(self._histograms(name, _HISTOGRAMS)[1:], sums, strict=True):
+                    for value, weight in by_value.items():
+                        histogram.update(value, weight)
                 self._meter("RequestsPerSec", request=name, version=str(version)).mark(count)
                 if client is not None:
                     self._deprecated.mark(name, version, client, count)
@@ -188,6 +195,13 @@ class RequestMetrics:
 
 def _histograms_of(metrics: Metrics, request: str, names: tuple[str, ...]) -> tuple[Histogram, ...]:
     return tuple(metrics.histogram(GROUP, TYPE, name, request=request) for name in names)
+
+
+def _weights_by_value(values: tuple[int, ...], weights: tuple[int, ...]) -> dict[int, int]:
+    sums = dict.fromkeys(values, 0)
+    for value, weight in zip(values, weights, strict=True):
+        sums[value] += weight
+    return sums
 
 
 def _update_all(histogram: Histogram, values: list[int]) -> None:
