@@ -2,13 +2,49 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+import threading
+from collections.abc import Callable, Hashable, Iterable
+from typing import Any, TypeVar
 
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory, Watched
 from odradek.timer.timer import Timer
 from odradek.timer.worker import Workers
+
+_P = TypeVar("_P", bound=Purgatory[DelayedOperation])
+_Listener = Callable[[Any], None]
+"""It gets the partition."""
+
+
+class _FetchPurgatory(Purgatory[DelayedOperation]):
+    """A fetch can also listen to whole topics here. It learns which partition is checked, without a key for each."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        self.listeners: dict[str, tuple[_Listener, ...]] = {}
+        """By topic. Reading is lock-free, since each tuple is replaced as a whole."""
+        self._listeners_lock = threading.Lock()
+        super().__init__(*arguments, **options)
+
+    def listen(self, topics: Iterable[str], listener: _Listener) -> None:
+        with self._listeners_lock:
+            for topic in topics:
+                self.listeners[topic] = (*self.listeners.get(topic, ()), listener)
+
+    def stop_listening(self, topics: Iterable[str], listener: _Listener) -> None:
+        with self._listeners_lock:
+            for topic in topics:
+                if len(listeners := self.listeners[topic]) == 1:
+                    del self.listeners[topic]
+                else:
+                    at = listeners.index(listener)
+                    self.listeners[topic] = listeners[:at] + listeners[at + 1 :]
+
+    def check_and_complete(self, key: Hashable) -> int:
+        if self.listeners and isinstance(key, tuple):
+            for listener in self.listeners.get(key[0], ()):
+                listener(key)
+        return Purgatory.check_and_complete(self, key)
 
 
 class DelayedOperations:
@@ -22,24 +58,27 @@ class DelayedOperations:
         broker_id: int = 0,
         workers: Workers | None = None,
     ) -> None:
-        def purgatory(name: str) -> Purgatory[DelayedOperation]:
+        def purgatory(name: str, kind: type[_P]) -> _P:
             interval = purge_intervals.get(name, 1000)
-            return Purgatory(
+            return kind(
                 name, timers[name], broker_id=broker_id, purge_interval=interval, metrics=metrics, workers=workers
             )
 
-        self.produce = purgatory("Produce")
-        self.fetch = purgatory("Fetch")
-        self.delete_records = purgatory("DeleteRecords")
-        self.elect_leader = purgatory("ElectLeader")
+        self.produce = purgatory("Produce", Purgatory[DelayedOperation])
+        self.fetch = purgatory("Fetch", _FetchPurgatory)
+        self.delete_records = purgatory("DeleteRecords", Purgatory[DelayedOperation])
+        self.elect_leader = purgatory("ElectLeader", Purgatory[DelayedOperation])
         self.share_fetch: Purgatory[DelayedOperation] | None = None
-        self.is_watched = Watched(self.fetch, self.produce, self.delete_records)
+        self._has_operations = Watched(self.fetch, self.produce, self.delete_records)
+
+    def is_watched(self, key: TopicPartition) -> bool:
         """Whether `check_all` of a partition has anything to look at."""
+        return self._has_operations(key) or key[0] in self.fetch.listeners
 
     def add_share_fetch(self, purgatory: Purgatory[DelayedOperation]) -> None:
         """Check this one too from now on. A broker has it only once it has had a share consumer."""
         self.share_fetch = purgatory
-        self.is_watched = Watched(self.fetch, self.produce, self.delete_records, purgatory)
+        self._has_operations = Watched(self.fetch, self.produce, self.delete_records, purgatory)
 
     @property
     def num_delete_records(self) -> int:

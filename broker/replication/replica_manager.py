@@ -390,7 +390,7 @@ class ReplicaManager:
                 elif not result.is_nothing:
                     urgent = True
         if is_remote:
-            self._fetch_remote(params, entries, results, urgent, callback)
+            self._fetch_remote(params, entries, results, urgent, callback, standby)
             return
         if urgent or size >= params.min_bytes or params.max_wait_ms <= 0:
             callback(results)
@@ -401,9 +401,16 @@ class ReplicaManager:
                 result.release()
         positions = [result.fetch_offset_metadata for result in found]
         operation = DelayedFetch(params, tuple(entries), positions, self, callback, standby, found)
-        keys: list[TopicPartition | FollowerKey] = [tp for tp, _ in entries]
+        self._wait(operation, params, entries, standby)
+
+    def _wait(
+        self, operation: DelayedFetch, params: FetchParams, entries: Sequence[FetchEntry], standby: Standby | None
+    ) -> None:
+        keys: list[Any] = [tp for tp, _ in entries]
         if params.replica_id >= 0:
             keys.append(FollowerKey(params.replica_id))
+        elif standby is not None:
+            keys.append(standby)
         fetches = self.delayed.fetch
         if fetches.try_complete_else_watch(operation, keys, has_looked=True) or standby is None:
             return
@@ -418,6 +425,7 @@ class ReplicaManager:
         results: list[tuple[TopicPartition, LogReadResult]],
         urgent: bool,
         callback: FetchCallback,
+        standby: Standby | None,
     ) -> None:
         """Start the downloads of a fetch. Records that are at hand wait no longer than they would without them.
 
@@ -435,8 +443,8 @@ class ReplicaManager:
             return
         for result in found:
             result.release()
-        operation = DelayedRemoteFetch(params, tuple(entries), found, awaited, self, callback, wait_ms)
-        self.delayed.fetch.try_complete_else_watch(operation, [tp for tp, _ in entries], has_looked=True)
+        operation = DelayedRemoteFetch(params, tuple(entries), found, awaited, self, callback, wait_ms, standby)
+        self._wait(operation, params, entries, standby)
 
     def expect_followers(self, partitions: Sequence[Partition]) -> None:
         """This broker leads `partitions` anew: the waits of their followers end, whose next fetch begins with them."""

@@ -123,6 +123,7 @@ class LogReadResult:
         "aborted_transactions",
         "basis",
         "diverging_epoch",
+        "encoded",
         "error",
         "fetch_offset_metadata",
         "high_watermark",
@@ -161,6 +162,8 @@ class LogReadResult:
         self.basis: tuple[Any, ...] | None = None
         """Of a read that found the reader at its end: what the result depends on beside its offsets. It is what was
         asked, the `reader`, and the partition's leader epoch, leader and topic id."""
+        self.encoded: tuple[int, bytes] | None = None
+        """Of a result with a basis, which may be sent again: a version of Fetch, and its part of that response."""
 
     @property
     def is_nothing(self) -> bool:

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("broker.replication.replica_manager")
 
-_NO_RESULTS: Final = repeat(None)
+_NO_RESULTS: Final[Iterable[LogReadResult | None]] = repeat(None)
 _LOG_END: Final = FetchIsolation.LOG_END
 
 Results = list[tuple[TopicPartition, LogReadResult]]
@@ -67,31 +67,22 @@ def read_entries(
     now = manager.clock.wall_ms() if is_follower else 0
     limit = params.max_bytes - read_before if params.max_bytes > read_before else 0
     min_one_message = not params.hard_max_bytes and not read_before
-    slots, reader, sees_end = manager.partitions.slots, params.reader, params.isolation is _LOG_END
+    slots = manager.partitions.slots
     if earlier is None or (selector is not None and client is not None):  # its choice depends on more than a basis
-        earlier = _NO_RESULTS
+        earlier = valid = _NO_RESULTS
+    else:
+        valid = still_valid(manager.partitions, params, entries, earlier)
     results: Results = []
     moved: list[TopicPartition] = []
     disks = manager.partitions.availability.disks
-    for (tp, data), result in zip(entries, earlier):  # noqa: B905
+    for (tp, data), result in zip(entries, valid):  # noqa: B905
         if disks.is_blocking and manager.partitions.availability.admit(Use.READ, tp) is not GO:
             results.append((tp, _not_yet(manager.partitions, tp, params, data)))
             continue
-        partition = slots.get(tp)
-        # A look without the lock: a change that it misses counts as made after the read.
-        if (
-            result is not None
-            and type(partition) is Partition
-            and (log := partition.log) is not None
-            and result.high_watermark == log.high_watermark
-            and result.basis == (data, reader, partition.replica.state, partition.topic_id)
-            and result.last_stable_offset == log.last_stable_offset
-            and result.log_start_offset == log.start.offset
-            and not log.offline
-            and not (sees_end and result.leader_log_end_offset != log.local.end.message_offset)
-        ):
+        if result is not None:
             results.append((tp, result))
             continue
+        partition = slots.get(tp)
         try:
             if type(partition) is not Partition:
                 partition = manager.partitions.get_or_raise(tp)
@@ -122,6 +113,30 @@ def read_entries(
     if moved:
         _check_moved(manager, moved)
     return results
+
+
+def still_valid(
+    partitions: Partitions, params: FetchParams, entries: Sequence[FetchEntry], earlier: Iterable[LogReadResult | None]
+) -> list[LogReadResult | None]:
+    """Each earlier result that found nothing and that a read would give again, and None in place of any other.
+
+    This is a look without the locks: a change that it misses counts as made after the read.
+    """
+    slot_of, reader, sees_end = partitions.slots.get, params.reader, params.isolation is _LOG_END
+    return [
+        result
+        if result is not None
+        and type(partition := slot_of(tp)) is Partition
+        and (log := partition.log) is not None
+        and result.high_watermark == log.high_watermark
+        and result.basis == (data, reader, partition.replica.state, partition.topic_id)
+        and result.last_stable_offset == log.last_stable_offset
+        and result.log_start_offset == log.start.offset
+        and not log.offline
+        and not (sees_end and result.leader_log_end_offset != log.local.end.message_offset)
+        else None
+        for (tp, data), result in zip(entries, earlier)  # noqa: B905  (slow with the keyword)
+    ]
 
 
 @dataclass(slots=True)

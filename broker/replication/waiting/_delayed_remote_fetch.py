@@ -7,7 +7,7 @@ from typing import Final
 
 from odradek.broker.replication._replica.remote_tier import AwaitedRead
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
-from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Reads
+from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Reads, Standby
 
 MAX_DOWNLOADS: Final = 16
 """Partitions that one fetch downloads at a time, so that it cannot fill the readers' queue by itself."""
@@ -47,9 +47,10 @@ class DelayedRemoteFetch(DelayedFetch):
         replicas: Reads,
         callback: FetchCallback,
         wait_ms: int,
+        standby: Standby | None = None,
     ) -> None:
         positions = [result.fetch_offset_metadata for result in results]
-        super().__init__(params, entries, positions, replicas, callback, None, results)
+        super().__init__(params, entries, positions, replicas, callback, standby, results)
         self.delay_ms = wait_ms
         self._awaited = awaited
 

@@ -25,10 +25,10 @@ FetchCallback = Callable[[list[tuple[TopicPartition, LogReadResult]]], None]
 
 
 class Standby(Protocol):
-    """What a follower's fetch that waits has beside its entries: partitions that rest, until they wake."""
+    """What a fetch that waits has beside its entries: partitions that rest, until they wake."""
 
     def woken(self) -> Sequence[tuple[object, FetchEntry]]:
-        """Those that have woken since the fetch came, as the fetch names them and as it is read."""
+        """Those that have woken since the fetch came, each after its name in the fetch or its position."""
         ...
 
     def wait(self, operation: DelayedOperation, watch: Callable[[DelayedOperation, TopicPartition], None]) -> None:
@@ -146,8 +146,8 @@ class DelayedFetch(DelayedOperation):
 
     def _woken(self, standby: Standby) -> Iterator[tuple[FetchEntry, LogOffsetMetadata]]:
         """What is read in addition, and where the read begins."""
-        for _, entry in standby.woken():
-            yield entry, self._noted(entry)
+        for position, entry in standby.woken():
+            yield entry, position if type(position) is LogOffsetMetadata else self._noted(entry)
 
     def _noted(self, entry: FetchEntry) -> LogOffsetMetadata:
         """The place of a follower that rested there."""

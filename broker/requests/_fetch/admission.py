@@ -11,9 +11,11 @@ from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.broker.fetching._repeated import MIN_PARTITIONS
 from odradek.broker.fetching.fetch_contexts import FetchContext
-from odradek.broker.fetching.fetch_session import CachedPartition, Outcome
+from odradek.broker.fetching.fetch_session import FINAL_EPOCH, INVALID_SESSION_ID, CachedPartition, Outcome
 from odradek.broker.replication.results import (
+    CONSUMER_REPLICA_ID,
     DEBUGGING_REPLICA_ID,
     FUTURE_REPLICA_ID,
     ClientMetadata,
@@ -41,6 +43,7 @@ CONSUMER_METRICS = ("FetchConsumer", "Fetch")
 _FOLLOWER_METRICS = ("FetchFollower", "Fetch")
 ANY_CLIENT = ClientMetadata("", "", "", "", "")
 _FETCH: Final = int(ApiKey.FETCH)
+_SESSIONLESS_CONSUMER: Final = INVALID_SESSION_ID, FINAL_EPOCH, CONSUMER_REPLICA_ID
 _ENTRY: Final = attrgetter("entry")
 _new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 _LOG_END, _HIGH_WATERMARK, _TXN_COMMITTED = FetchIsolation
@@ -64,10 +67,15 @@ def serve(
             is_broker = is_follower and (not checks or _may_act_as_broker(broker, request))
             if is_broker:
                 connection.patience_ms = asked.max_wait_ms
-            context = sessions.context(
-                asked.version, session_id, epoch, is_broker, asked.wanted, asked.forgotten, resolve, asked.replica_id,
-                asked.replica_epoch,
-            )  # fmt: skip
+            if asked.count >= MIN_PARTITIONS and (session_id, epoch, asked.replica_id) == _SESSIONLESS_CONSUMER:
+                context = broker.repeated_fetches.context(
+                    asked.wanted, asked.isolation_level == 1, snapshot.layout_version
+                )
+            else:
+                context = sessions.context(
+                    asked.version, session_id, epoch, is_broker, asked.wanted, asked.forgotten, resolve,
+                    asked.replica_id, asked.replica_epoch,
+                )  # fmt: skip
             if context.error:
                 request.dequeued_ns = request.dequeued_ns or began_ns
                 (call or plain_call(request, broker)).respond(FetchResponse(error_code=context.error))

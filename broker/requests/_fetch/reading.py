@@ -10,6 +10,7 @@ from odradek.broker.replication._leader.fetch_reads import PausedFetch
 from odradek.broker.replication.results import FetchEntry, FetchParams
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests._fetch.responses import Member, Responses, Results
+from odradek.broker.requests._fetch.wide import MIN_PARTITIONS, fetch_wide
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
@@ -44,7 +45,10 @@ class Read(Responses):
                     self._on_results([])
             else:
                 earlier = [cached.earlier for cached in first.readable] if self.replica_id < 0 else None
-                manager.fetch_messages(self._params, self.entries, self._on_results, None, earlier)
+                if earlier and len(earlier) - earlier.count(None) >= MIN_PARTITIONS:
+                    fetch_wide(manager, self._params, self.entries, earlier, self._on_results)
+                else:
+                    manager.fetch_messages(self._params, self.entries, self._on_results, None, earlier)
         except Exception as error:
             if not self._is_done:
                 self._fail(error)

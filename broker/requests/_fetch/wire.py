@@ -247,12 +247,15 @@ def encode_topics(version: int, outcomes: Sequence[Outcome], copy_bytes: int) ->
 
     None if a partition has an error or diverges, which is left to the protocol codec.
     """
-    is_flexible, by = version >= _FLEXIBLE, version >= 13
+    is_flexible, by = version >= _FLEXIBLE, int(version >= 13)
     pieces: list[Any] = [b""]
     ranges: list[int] = []
     starts: list[tuple[int, int]] = []  # of each topic: the piece for its count, and its first outcome
     current: Any = None
     for index, (cached, result) in enumerate(outcomes):
+        if (encoded := result.encoded) and encoded[0] == version and cached.key[by] == current:
+            pieces.append(encoded[1])
+            continue
         if result.error or result.diverging_epoch is not None:
             release_parts(pieces)
             return None
@@ -289,6 +292,8 @@ def encode_topics(version: int, outcomes: Sequence[Outcome], copy_bytes: int) ->
             else:
                 ranges.append(len(pieces))
                 pieces.append(records.slice(size))
+        elif result is cached.earlier:
+            result.encoded = version, pieces[-1] + b"\0" * is_flexible
         if is_flexible:
             pieces.append(b"\0")
     length, end = _encode_compact_length if is_flexible else _PACK_INT32, len(outcomes)

@@ -66,7 +66,7 @@ class TieredBroker(LeadingBroker):
         self.tier = self.manager.remote_tier = RemoteReads(self.tiering, self.pool, self.lookups)
         # The test expires fetches itself, so that no thread takes part.
         self.delayed.fetch.shutdown()
-        self.delayed.fetch = self.purgatory("Fetch")
+        self.delayed.fetch = self.purgatory("Fetch", type(self.delayed.fetch))
         self.count = partitions
         self.elect(1)
         for number in range(partitions):
@@ -76,8 +76,8 @@ class TieredBroker(LeadingBroker):
     def set(self, **settings):
         self.tiering.settings = replace(self.tiering.settings, **settings)
 
-    def purgatory(self, name):
-        return Purgatory(name, SystemTimer(name, self.clock, InlineExecutor()), reaper_enabled=False)
+    def purgatory(self, name, kind=Purgatory):
+        return kind(name, SystemTimer(name, self.clock, InlineExecutor()), reaper_enabled=False)
 
     def elect(self, epoch, leader=1):
         states = [
