@@ -24,7 +24,7 @@ Serve = Callable[[], None]
 class StartGate:
     """Open unless `close` is called, and open for good after `open`. Thread-safe.
 
-    A connection has one request in flight, so `max.connections` bounds what is held.
+    A held request blocks its connection, so `max.connections` bounds what is held.
     """
 
     def __init__(self) -> None:
