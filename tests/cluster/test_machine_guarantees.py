@@ -12,6 +12,7 @@ from odradek.network.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
+from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from tests.support import wire
 from tests.support.cluster import CLOCK
@@ -56,6 +57,15 @@ class Orders:
         eventually(lambda: set(self.state.isr_nodes) == set(brokers), lambda: str(self.state), ignoring=(IndexError,))
         eventually(lambda: self.state.leader_id in brokers)
 
+    def elect(self, broker):
+        """Runs the preferred election that could otherwise come during a write, and waits until `broker` leads."""
+        election = ElectLeadersRequest(topic_partitions=[TopicPartitions(topic="orders", partitions=[0])])
+        with ClusterClient(self.address, "test", CLOCK) as client:
+            client.call_controller(election)
+        eventually(lambda: self.state.leader_id == broker, lambda: str(self.state))
+        request = wire.fetch_request("orders", 0)  # before version 11, only a leader serves it
+        eventually(lambda: not self.call(broker, request, 10).responses[0].partitions[0].error_code)
+
     def reassign(self, *replicas):
         topic = ReassignableTopic(name="orders", partitions=[ReassignablePartition(replicas=list(replicas))])
         with ClusterClient(self.address, "test", CLOCK) as client:
@@ -74,15 +84,18 @@ class Orders:
         return [each.value for each in wire.records_of(response.responses[0].partitions[0])]
 
 
-def test_a_power_failure_during_a_move_between_siblings_loses_nothing(machines):
+@pytest.mark.parametrize(("target", "leader"), [((SIBLING, 1, 2), SIBLING), ((1, SIBLING, 2), 0)], ids=["new", "old"])
+def test_a_power_failure_during_a_move_between_siblings_loses_nothing(machines, target, leader):
+    """The new sibling takes over if it is the preferred replica. Otherwise that one is down, and the old one leads."""
     first, second, third = machines
     for each in machines:
         each.start(2 if each is first else None)
     orders = Orders(first, [0, 1, 2])
     second.stop()
     orders.wait_isr(0, 2)
-    orders.reassign(1, SIBLING, 2)  # the preferred replica is down, so the leader stays during the writes
+    orders.reassign(*target)
     orders.wait_isr(0, SIBLING, 2)
+    orders.elect(leader)
     assert not any(orders.write() for _ in range(20))
 
     third.stop()
