@@ -1,7 +1,7 @@
 """A token that all connections of a process share, got anew ahead of its end.
 
 Nothing runs of its own: whoever makes a connection, or authenticates again, asks for the token, and if its time has
-come, gets a new one first. Meanwhile the others go on with the old one, as long as it holds.
+come, starts a refresh. While the old token is valid, that caller waits a second at most, and the others not at all.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.network.oauth.access_token import AccessToken, NoTokenNow, TokenError
+from odradek.timer._aside import renew_aside
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
@@ -87,22 +88,21 @@ class KeptToken:
 
     def current(self) -> AccessToken:
         """A token that holds. Raises `TokenError` and `NoTokenNow`."""
-        failures = self._failures
-        while True:
-            now_ms = self._clock.wall_ms()
-            token = self._token
-            holds = token is not None and now_ms < token.expires_ms
-            if token is not None and holds and now_ms < self._refresh_ms:
-                return token
-            if not self._lock.acquire(blocking=not holds):
-                assert token is not None
-                return token  # somebody else gets the next one
-            try:
-                if self._token is not token:
-                    continue
-                return self._renew(token if holds else None, now_ms, failures)
-            finally:
-                self._lock.release()
+        failures, now_ms = self._failures, self._clock.wall_ms()
+        if now_ms >= self._refresh_ms and self._valid() is not None:
+            renew_aside("token-refresh", self._lock, self._refresh)
+        if (token := self._valid()) is not None:
+            return token
+        with self._lock:
+            return self._valid() or self._renew(None, now_ms, failures)
+
+    def _valid(self) -> AccessToken | None:
+        token = self._token
+        return token if token is not None and self._clock.wall_ms() < token.expires_ms else None
+
+    def _refresh(self) -> None:
+        if (now_ms := self._clock.wall_ms()) >= self._refresh_ms:
+            self._renew(self._token, now_ms, self._failures)
 
     def _renew(self, old: AccessToken | None, now_ms: int, failures: int) -> AccessToken:
         failure = self._failure

@@ -18,6 +18,7 @@ from typing import Any
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import java_property
 from odradek.network.sasl.mechanism import SaslError
+from odradek.timer._aside import renew_aside
 
 MODULE = "com.sun.security.auth.module.Krb5LoginModule"
 SERVICE_NAME = "sasl.kerberos.service.name"
@@ -125,6 +126,10 @@ class KerberosLogin:
     def _credentials(self) -> Any:
         if self._keytab is None:
             return self._acquire({"ccache": f"FILE:{_file(self._cache)}"} if self._cache else {})
+        if (held := self._tickets) is not None and 0 < _seconds_left(self._gssapi, held[0]) <= held[1]:
+            renew_aside("ticket-refresh", self._lock, self._fresh)
+        if (held := self._tickets) is not None and _seconds_left(self._gssapi, held[0]) > 0:
+            return held[0]
         with self._lock:
             return self._fresh()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import subprocess
+import threading
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -317,6 +318,26 @@ def test_a_clock_that_is_wrong(broker: Broker, kdc: Kdc, users: dict[str, Path])
     assert Raw(broker).handshake().round(login.initiator(SERVICE, NAME).step(b""))[0] == "NONE"
     shift_clock(cache, 3_600)
     assert Raw(broker).handshake().round(login.initiator(SERVICE, NAME).step(b"")) == REFUSED
+
+
+def test_a_valid_ticket_serves_while_its_renewal_hangs(broker, users, monkeypatch):
+    login, asked, released = KerberosLogin(options("alice", users["alice"])), [], threading.Event()
+    login.initiator(SERVICE, NAME)
+    ticket = login._tickets[0]
+    login._tickets = ticket, float("inf")  # its renewal is due
+
+    def hang(store):
+        asked.append(store)
+        assert released.wait(30)
+        return ticket
+
+    monkeypatch.setattr(login, "_acquire", hang)
+    try:
+        for _ in range(3):
+            assert Raw(broker).handshake().round(login.initiator(SERVICE, NAME).step(b""))[0] == "NONE"
+        assert len(asked) == 1
+    finally:
+        released.set()
 
 
 def shift_clock(cache: Path, seconds: int) -> None:

@@ -9,6 +9,7 @@ import pytest
 from odradek.network.oauth.access_token import AccessToken, NoTokenNow
 from odradek.network.oauth.kept_token import RETRY_MS, KeptToken, RefreshRules, refresh_ms
 from odradek.timer.clock import ManualClock
+from tests.support.polling import eventually
 
 NOW = 1_700_000_000_000
 EXACT = RefreshRules(0.8, 0.0, 60, 300)
@@ -90,14 +91,12 @@ def test_nobody_waits_for_the_next_token_while_the_old_one_is_good() -> None:
     kept = KeptToken(fetch, EXACT, clock)
     kept.current()
     clock.advance(48_000)
-    found: list[str] = []
-    thread = threading.Thread(target=lambda: found.append(kept.current().text))
-    thread.start()
+    assert kept.current().text == "t1", "not even the caller that starts the refresh"
     assert asking.wait(30)
     assert kept.current().text == "t1"
     go_on.set()
-    thread.join(30)
-    assert (found, kept.current().text, source.count) == (["t2"], "t2", 2)
+    eventually(lambda: kept.current().text == "t2")
+    assert source.count == 2
 
 
 class CountingClock(ManualClock):
