@@ -13,7 +13,7 @@ LOCK_ORDER = (
     # Changes of roles, and replication.
     "Partitions.state_change_lock",
     "FetcherManager._lock",
-    "ReplicaFetcher._lock",
+    "Followed.lock",  # a fetcher's
     # Coordinators append, and share partitions read, under their own locks.
     "Group.lock",
     "TransactionMetadata.lock",

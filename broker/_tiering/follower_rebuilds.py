@@ -12,8 +12,8 @@ from functools import partial
 from typing import NamedTuple
 
 from odradek.broker._tiering.jobs import JobPool
+from odradek.broker.replication.follower._followed import AskedLeader
 from odradek.broker.replication.follower._rebuilds import Finish
-from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.log._remote.remote_logs import RemoteLogs
@@ -37,7 +37,7 @@ _NO_RESPONSE = (OSError, ApiError, ProtocolError)
 class _Request(NamedTuple):
     partition: Partition
     log: PartitionLog
-    leader: LeaderEndpoint
+    leader: AskedLeader
     leader_epoch: int
     local_start: int
     done: Callable[[Finish], None]
@@ -72,7 +72,7 @@ class FollowerRebuilds:
         self._failures = News(clock)
         self._requests: dict[TopicPartition, _Request] = {}  # lock-free: single stores and pops
 
-    def begin(self, partition: Partition, leader: LeaderEndpoint, epoch: int, done: Callable[[Finish], None]) -> bool:
+    def begin(self, partition: Partition, leader: AskedLeader, epoch: int, done: Callable[[Finish], None]) -> bool:
         tp, log = partition.topic_partition, partition.log
         if log is None or not log.config.remote_storage_enable:
             return False  # the topic's configs reach the brokers one after another

@@ -11,7 +11,7 @@ from typing import Any
 
 from odradek.broker.replication._leader import isr_changes as changes
 from odradek.broker.replication._leader import partition_reads
-from odradek.broker.replication.follower import fetcher
+from odradek.broker.replication.follower import _alignment
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.follower.truncation_target import Truncation
 from odradek.broker.replication.isr import machine
@@ -31,7 +31,9 @@ mutation = MUTATIONS.add
 
 @mutation(Invariant.REPLICAS_RECOVER)
 def a_follower_keeps_what_its_leader_does_not_have(patch: Patch) -> None:
-    patch.setattr(fetcher, "truncation_target", lambda log, fetch_offset, leader: Truncation(log.log_end_offset, True))
+    patch.setattr(
+        _alignment, "truncation_target", lambda log, fetch_offset, leader: Truncation(log.log_end_offset, True)
+    )
 
 
 @mutation(Invariant.REPLICAS_RECOVER)

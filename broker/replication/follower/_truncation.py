@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from odradek.broker.replication._replica import events
-from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
+from odradek.broker.replication.follower._followed import AskedLeader
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
@@ -52,7 +52,7 @@ def prepare_cuts(diverged: Iterable[tuple[Partition | None, int, EpochEndOffset]
 class Truncation:
     """Used under the fetcher's lock. Methods raise what `leader` and the log raise."""
 
-    leader: LeaderEndpoint
+    leader: AskedLeader
     report: Callable[[Partition], None]
     on_set_aside: Callable[[int], None]
     """Gets the number of offsets that were given up although no retention or DeleteRecords asked for it."""

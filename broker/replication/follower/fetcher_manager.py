@@ -78,7 +78,7 @@ class FetcherManager:
             old, fetcher = held
             if (old.host, old.port) == (node.host, node.port) and not fetcher.is_dead:
                 return fetcher
-            fetcher.shutdown()
+            fetcher.abandon()
         fetcher = self._make(fetcher_id, node)
         self._fetchers[fetcher_id] = (node, fetcher)
         fetcher.start()
@@ -113,7 +113,7 @@ class FetcherManager:
         with self._lock:
             idle = [fetcher_id for fetcher_id, (_, fetcher) in self._fetchers.items() if fetcher.count == 0]
             for fetcher_id in idle:
-                self._fetchers.pop(fetcher_id)[1].shutdown()
+                self._fetchers.pop(fetcher_id)[1].abandon()
 
     def resize(self, num_fetchers: int) -> None:
         """Use another number of fetchers a leader: everything is taken back and added again."""
@@ -129,7 +129,7 @@ class FetcherManager:
                 for tp, state in fetcher.remove(fetcher.partitions()).items():
                     again[tp] = InitialFetchState(state.topic_id, node, state.current_leader_epoch, state.fetch_offset)
                 if fetcher_id.number >= num_fetchers:
-                    self._fetchers.pop(fetcher_id)[1].shutdown()
+                    self._fetchers.pop(fetcher_id)[1].abandon()
             self.add(again)
 
     def shutdown(self) -> None:

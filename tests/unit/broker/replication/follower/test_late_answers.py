@@ -1,0 +1,88 @@
+"""A partition can be taken from a fetcher during any of its questions, and the late answer changes no log."""
+
+import threading
+
+import pytest
+
+from odradek.broker.replication.follower.fetcher import FollowerSide, ReplicaFetcher
+from odradek.broker.replication.results import EpochEndOffset
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.fetch import EpochEndOffset as Diverging
+from odradek.network.protocol.messages.fetch import PartitionData
+from tests.unit.broker.harness import TP
+from tests.unit.broker.replication.follower.test_rebuilds import Follower
+from tests.unit.log.harness import append, batch
+
+DIVERGED = PartitionData(diverging_epoch=Diverging(epoch=1, end_offset=1))
+RESPONSES = {
+    "offset": PartitionData(error_code=ErrorCode.OFFSET_OUT_OF_RANGE),
+    "epoch_end_offsets": DIVERGED,
+    "read": DIVERGED,
+    "ask": PartitionData(records=(5).to_bytes(8) + batch(b"v")[8:], high_watermark=9),
+}
+"""Each question follows this response to a fetch."""
+
+
+def remove_during(follower, question, error=None):
+    """Returns a list that tells, for each such question, whether another thread could remove the partition."""
+    really, removed = getattr(follower.leader, question), []
+
+    def answer_late(*arguments):
+        thread = threading.Thread(target=follower.fetcher.remove, args=([TP],))
+        thread.start()
+        thread.join(5)
+        removed.append(not thread.is_alive())
+        if error is not None:
+            raise error
+        return really(*arguments)
+
+    setattr(follower.leader, question, answer_late)
+    return removed
+
+
+@pytest.mark.parametrize("error", [None, OSError(), ApiError(ErrorCode.FENCED_LEADER_EPOCH)], ids=repr)
+@pytest.mark.parametrize("question", RESPONSES)
+def test_a_question_about_a_response(tmp_path, question, error):
+    follower = Follower(tmp_path)
+    manager, leader = follower.broker.manager, follower.leader
+    manager.log_manager.update_topic_config(TP.topic, {})
+    for epoch in (1, 2):
+        append(follower.log, b"v", epoch=epoch)
+    follower.log.update_high_watermark(2)
+    leader.fetch, leader.epoch_end = lambda *_: {TP: RESPONSES[question]}, EpochEndOffset(1, 1)
+    leader.ask = leader.read = lambda *_: None
+    removed = remove_during(follower, question, error)
+    side = FollowerSide(
+        manager.partitions, manager.traffic, manager.config.version, lambda _: None, ask=leader.ask, read=leader.read
+    )
+    follower.fetcher = ReplicaFetcher("fetcher", leader, side, follower.failed, follower.broker.clock, 100, 1 << 20)
+    follower.follow(5)
+    follower.fetcher.step()
+    assert removed == [True]
+    assert (follower.offsets, follower.fetcher.partitions(), len(follower.failed)) == ((0, 0, 2), [], 0)
+
+
+@pytest.mark.parametrize("question", ["offset", "epoch_end_offsets"])
+def test_a_question_about_remote_segments(tmp_path, question):
+    follower = Follower(tmp_path)
+    removed = remove_during(follower, question)
+    follower.attempt()
+    assert removed == [True]
+    assert (follower.offsets, follower.fetcher.partitions(), len(follower.failed)) == ((0, 0, 0), [], 0)
+
+
+def test_an_abandoned_fetcher_appends_nothing(tmp_path):
+    follower = Follower(tmp_path)
+    follower.leader.fetch = lambda *_: follower.fetcher.abandon() or {TP: PartitionData(records=batch(b"v"))}
+    follower.fetcher.step()
+    assert follower.offsets == (0, 0, 0)
+
+
+def test_a_fetcher_does_not_look_idle_while_its_only_partition_moves_to_the_end(tmp_path, monkeypatch):
+    follower, counts = Follower(tmp_path), []
+    monkeypatch.setattr(
+        "odradek.broker.replication.follower.fetch_states._set",
+        lambda *arguments: counts.append(follower.fetcher.count) or dict.__setitem__(*arguments),
+    )
+    follower.fetcher.step()
+    assert set(counts) == {1}
