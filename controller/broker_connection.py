@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 from odradek.controller.channel_manager import BrokerConnection, Connect
 from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.payloads import BrokerInfo
-from odradek.network.client.connection import Connection, CorrelationIds, SocketWrapper
+from odradek.network.client._peer_connection import Openings, PeerConnection
+from odradek.network.client.connection import CorrelationIds, SocketWrapper
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
@@ -19,12 +20,13 @@ def connector(config: ControllerConfig, clock: Clock, wrap: SocketWrapper | None
     The client id is the controller's id. Correlation ids go on counting when a broker is connected to again.
     """
     ids: dict[int, CorrelationIds] = {}
+    openings: Openings = set()
 
     def connect(broker: BrokerInfo) -> BrokerConnection:
         endpoint = broker.endpoint(config.control_listener)
         if endpoint is None:
             raise OSError(f"broker {broker.id} has no listener {config.control_listener}")
-        return Connection(
+        return PeerConnection(
             endpoint.host,
             endpoint.port,
             str(config.broker_id),
@@ -33,6 +35,7 @@ def connector(config: ControllerConfig, clock: Clock, wrap: SocketWrapper | None
             config.request_timeout_ms,
             correlation_ids=ids.setdefault(broker.id, CorrelationIds()),
             wrap=wrap,
+            openings=openings,
         )
 
     return connect

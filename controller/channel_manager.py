@@ -89,7 +89,7 @@ class BrokerChannel:
         self._worker.wake()
 
     def close(self) -> None:
-        """Drop the queue and let the thread end; a call in progress is woken. Does not wait: it may be connecting."""
+        """Drop the queue and let the thread end; a call in progress is woken. Does not wait."""
         with self._lock:
             self._closed = True
             self._queue.clear()

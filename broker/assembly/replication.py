@@ -31,6 +31,7 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client._peer_connection import Openings, PeerConnection
 from odradek.network.client.connection import Connection
 from odradek.timer.clock import Clock
 from odradek.timer.executor import ThreadExecutor
@@ -80,7 +81,7 @@ def make_replica_manager(
     reporter = Reporter(config.broker_id, broker_epoch, channel, scheduler)
     report = reporter.report
     set_aside = log_manager.env.records_set_aside.mark
-    peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap), clock)
+    peers = Peers(config, metadata_cache, partial(_connect, config, metadata_cache, clock, wrap, set()), clock)
     on_committed = delayed.fetch.check_and_complete
     side = FollowerSide(
         partitions,
@@ -148,9 +149,14 @@ def _connect_replicas(manager: ReplicaManager, peers: Peers, workers: Workers) -
     env.damage_listeners.append(lambda tp: repairs.look_at([tp]))
 
 
-def _connect(config: KafkaConfig, clock: Clock, wrap: SocketWrapper | None, node: Node) -> Connection:
+def _connect(
+    config: KafkaConfig, cache: MetadataCache, clock: Clock, wrap: SocketWrapper | None, openings: Openings, node: Node
+) -> Connection:
     timeout_ms = min(_PEER_TIMEOUT_MS, config.get_int("replica.socket.timeout.ms"))
-    return Connection(node.host, node.port, f"broker-{config.broker_id}-peer", clock, timeout_ms, timeout_ms, wrap=wrap)
+    client_id, listener = f"broker-{config.broker_id}-peer", config.inter_broker_listener_name
+    made = PeerConnection(node.host, node.port, client_id, clock, timeout_ms, timeout_ms, wrap=wrap, openings=openings)
+    cache.connections.add(made, lambda: cache.broker_node(node.id, listener) == node)
+    return made
 
 
 def _make_fetchers(
@@ -164,6 +170,7 @@ def _make_fetchers(
 ) -> FetcherManager:
     """The fetchers of a real broker."""
     failed = FailedPartitions()
+    openings: Openings = set()
     settings = FetchSettings(
         config.get_int("replica.fetch.wait.max.ms"),
         config.get_int("replica.fetch.min.bytes"),
@@ -185,6 +192,7 @@ def _make_fetchers(
             config.get_int("request.timeout.ms"),
             config.get_int("replica.socket.receive.buffer.bytes"),
             wrap,
+            _openings=openings,
         )
         received = fetcher_meter(metrics, "BytesPerSec", name, node)
         requests = fetcher_meter(metrics, "RequestsPerSec", name, node)

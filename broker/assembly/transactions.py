@@ -17,6 +17,7 @@ from odradek.broker.transactions.verifier import TransactionVerifier, Unsupporte
 from odradek.controller.zk.payloads import PayloadError
 from odradek.controller.zk.session import ZkError
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client._peer_connection import Openings, PeerConnection
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
@@ -29,7 +30,7 @@ MARKERS_WITH_TRANSACTION_VERSION = 2
 
 
 class PeerConnections:
-    """One connection a broker for one sender; closed when a call fails, made again at the next.
+    """One connection a broker for one sender; closed when a call fails or the broker leaves, made again at the next.
 
     Each broker is called by one thread only (see `workers`).
     """
@@ -39,30 +40,40 @@ class PeerConnections:
         self._client_id = client_id
         self._lock = threading.Lock()
         self._open: dict[int, Connection] = {}
+        self._openings: Openings = set()
+        self._is_closed = False
 
     def call(self, broker_id: int, message: Any, version: int) -> Any:
         """Send and wait; raises OSError when there is no answer."""
         try:
-            return self.get(broker_id).call(message, version, self._broker.config.get_int("request.timeout.ms"))
+            return self.get(broker_id).call(message, version)
         except OSError:
             self.drop(broker_id)
             raise
 
     def get(self, broker_id: int) -> Connection:
-        """The connection to a broker; raises ConnectionFailed."""
+        """The connection to a broker, which its first request opens; raises ConnectionFailed."""
         with self._lock:
             known = self._open.get(broker_id)
         if known is not None and not known.closed:
             return known
-        config = self._broker.config
-        node = self._broker.metadata_cache.broker_node(broker_id, config.inter_broker_listener_name)
+        config, cache = self._broker.config, self._broker.metadata_cache
+        listener = config.inter_broker_listener_name
+        node = cache.broker_node(broker_id, listener)
         if node is None:
-            raise ConnectionFailed(f"broker {broker_id} has no endpoint on {config.inter_broker_listener_name}")
-        made = Connection(
-            node.host, node.port, self._client_id, self._broker.clock, wrap=self._broker.peer_security.inter_broker
+            raise ConnectionFailed(f"broker {broker_id} has no endpoint on {listener}")
+        made = PeerConnection(
+            node.host,
+            node.port,
+            self._client_id,
+            self._broker.clock,
+            socket_timeout_ms=config.get_int("request.timeout.ms"),
+            wrap=self._broker.peer_security.inter_broker,
+            openings=self._openings,
         )
         with self._lock:
             self._open[broker_id] = made
+        cache.connections.add(made, lambda: cache.broker_node(broker_id, listener) == node and not self._is_closed)
         return made
 
     def drop(self, broker_id: int) -> None:
@@ -73,8 +84,9 @@ class PeerConnections:
             known.close()
 
     def close(self) -> None:
-        """Close all; calls under way fail."""
+        """Close all; calls under way fail, and so do later ones."""
         with self._lock:
+            self._is_closed = True
             connections = list(self._open.values())
             self._open.clear()
         for connection in connections:

@@ -3,7 +3,7 @@
 One request is in flight at a time. The controller is the one that this broker's metadata names; an answer
 NOT_CONTROLLER, or a lost connection, puts the request back to the front of the queue, and the controller is looked up
 again. So does an unexpected error, after which the worker backs off: a request is never lost, for its sender may have
-only that one.
+only that one. A change of controller closes the connection, so a silent controller does not delay its successor.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
+from odradek.network.client._peer_connection import Openings, PeerConnection
 from odradek.network.client.connection import Connection, ConnectionFailed, CorrelationIds, SocketWrapper
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
@@ -93,12 +94,11 @@ class ControllerChannel:
             if not self._queue:
                 return None
             item = self._queue[0]
-        if not self._ready():
+        if (connection := self._connected()) is None:
             return LOOK_UP_BACKOFF_MS
-        assert self._connection is not None
         try:
             version = self._version(item)
-            response = self._connection.call(item.build(version), version)
+            response = connection.call(item.build(version), version)
         except (ConnectionFailed, ProtocolError) as error:
             if not self._worker.is_stopping and self._failures.is_new(self._node, of_error(error)):
                 logger.info("connection to controller %s failed: %s", self._node, error)
@@ -123,26 +123,28 @@ class ControllerChannel:
             raise ProtocolError(f"the controller requires {item.api.name} version {low} or later")
         return version
 
-    def _ready(self) -> bool:
-        """Whether there is a connection to the broker that the metadata calls the controller."""
-        controller_id = self._metadata_cache.controller_id
-        node = None
-        if controller_id is not None:
-            node = self._metadata_cache.broker_node(controller_id, self._listener_name)
+    def _connected(self) -> Connection | None:
+        """Returns a connection to the broker that the metadata calls the controller, if there can be one."""
+        cache, connection = self._metadata_cache, self._connection
+        node = cache.controller_node(self._listener_name)
         if node is None:
-            return False
-        if self._connection is not None and node == self._node and not self._connection.closed:
-            return True
+            return None
+        if connection is not None and node == self._node and not connection.closed:
+            return connection
         self._disconnect()
+        self._node = None
         try:
-            connection = self._connect(node)
+            connection = self._connection = self._connect(node)
+            cache.connections.add(
+                connection, lambda: cache.controller_node(self._listener_name) == node and not self._worker.is_stopping
+            )
             self._versions = _negotiate(connection)
         except (ConnectionFailed, ProtocolError) as error:
-            if self._failures.is_new(node, of_error(error)):
+            if not self._worker.is_stopping and self._failures.is_new(node, of_error(error)):
                 logger.info("cannot reach controller %d at %s:%d: %s", node.id, node.host, node.port, error)
-            return False
-        self._connection, self._node = connection, node
-        return True
+            return None
+        self._node = node
+        return connection
 
     def _disconnect(self) -> None:
         connection, self._connection = self._connection, None
@@ -162,10 +164,19 @@ def _negotiate(connection: Connection) -> dict[int, tuple[int, int]]:
 def connector(client_id: str, clock: Clock, timeout_ms: int, wrap: SocketWrapper | None = None) -> Connect:
     """Connections that go on counting correlation ids over reconnects; `wrap` adds TLS or SASL."""
     ids = CorrelationIds()
+    openings: Openings = set()
 
     def connect(node: Node) -> Connection:
-        return Connection(
-            node.host, node.port, client_id, clock, timeout_ms, timeout_ms, correlation_ids=ids, wrap=wrap
+        return PeerConnection(
+            node.host,
+            node.port,
+            client_id,
+            clock,
+            timeout_ms,
+            timeout_ms,
+            correlation_ids=ids,
+            wrap=wrap,
+            openings=openings,
         )
 
     return connect

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from odradek.broker.cluster._encoded_topics import EncodedTopics
+from odradek.broker.cluster._tied_connections import TiedConnections
 from odradek.controller.zk.payloads import TopicZnode
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Standing, carried
@@ -100,6 +101,7 @@ class MetadataCache:
         self.broker_id = broker_id
         self.snapshot = MetadataSnapshot()
         self.encoded_topics = EncodedTopics()
+        self.connections = TiedConnections()
         self.is_told = False
         """Whether the controller has told of the live brokers since the start."""
         self._provisional: dict[str, set[int]] = {}
@@ -231,6 +233,9 @@ class MetadataCache:
         broker = self.snapshot.brokers.get(broker_id)
         return None if broker is None else broker.node(listener)
 
+    def controller_node(self, listener: str) -> Node | None:
+        return self.broker_node(self.snapshot.controller_id, listener)
+
     def topic_partitions(self) -> Iterable[TopicPartition]:
         for topic, partitions in self.snapshot.topics.items():
             for partition in partitions:
@@ -273,7 +278,8 @@ class MetadataCache:
             if self._provisional:
                 self._settle((state.topic_name, state.partition_index) for state in states)
             self.is_told = True
-            return deleted
+        self.connections.review()
+        return deleted
 
     def _warn_about_listeners(self, brokers: Mapping[int, LiveBroker]) -> None:
         own = brokers.get(self.broker_id)

@@ -10,7 +10,7 @@ import contextlib
 import socket
 import threading
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from odradek.network._sockets import AuthenticationFailed as AuthenticationFailed
@@ -29,6 +29,10 @@ if TYPE_CHECKING:
 MAX_RESPONSE_BYTES = 256 << 20
 _MAX_CORRELATION_ID = 2147483647
 _IOV_MAX = 64
+
+_OnSocket = Callable[[socket.socket], None]
+_Dial = Callable[[_OnSocket], tuple[socket.socket, Session | None]]
+"""Connects and logs in. It passes each socket to its argument before it connects that socket."""
 
 
 class RequestTimedOut(ConnectionFailed):
@@ -83,14 +87,20 @@ class Connection:
         self._users = 0
         self._head = memoryview(bytearray(4))
         self._session: Session | None = None
-        try:
-            self._socket = _connect(host, port, connect_timeout_ms, receive_buffer_bytes, rotation)
-            if wrap is not None:
-                self._socket, self._session = _wrapped(self._socket, host, wrap)
-        except AuthenticationFailed as error:
-            raise AuthenticationFailed(f"{host}:{port}: {error}") from None
-        except OSError as error:
-            raise ConnectionFailed(f"cannot connect to {host}:{port}: {error}") from error
+
+        def dial(on_socket: _OnSocket) -> tuple[socket.socket, Session | None]:
+            try:
+                sock = _connect(host, port, connect_timeout_ms, receive_buffer_bytes, rotation, on_socket)
+                return (sock, None) if wrap is None else _wrapped(sock, host, wrap)
+            except AuthenticationFailed as error:
+                raise AuthenticationFailed(f"{host}:{port}: {error}") from None
+            except OSError as error:
+                raise ConnectionFailed(f"cannot connect to {host}:{port}: {error}") from error
+
+        self._begin(dial)
+
+    def _begin(self, dial: _Dial) -> None:
+        self._socket, self._session = dial(lambda sock: None)
 
     @property
     def closed(self) -> bool:
@@ -238,7 +248,9 @@ def _wrapped(sock: socket.socket, host: str, wrap: SocketWrapper) -> tuple[socke
         raise
 
 
-def _connect(host: str, port: int, timeout_ms: int, receive_buffer_bytes: int, rotation: int = 0) -> socket.socket:
+def _connect(
+    host: str, port: int, timeout_ms: int, receive_buffer_bytes: int, rotation: int, on_socket: _OnSocket
+) -> socket.socket:
     """Connect to the first address of `host` that answers."""
     last: OSError | None = None
     found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
@@ -253,6 +265,7 @@ def _connect(host: str, port: int, timeout_ms: int, receive_buffer_bytes: int, r
             sock.settimeout(timeout_ms / 1000)
             if receive_buffer_bytes != -1:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer_bytes)
+            on_socket(sock)
             sock.connect(address)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

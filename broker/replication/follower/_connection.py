@@ -7,14 +7,15 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from odradek.network.client.connection import Connection, Session
+from odradek.network.client._peer_connection import PeerConnection
+from odradek.network.client.connection import Session
 
 _READ_AHEAD_BYTES: Final = 64 << 10
 _SLACK_MS: Final = 20
 """The socket's timeout is left as it is while it differs by no more than this from the time that is left."""
 
 
-class LeaderConnection(Connection):
+class LeaderConnection(PeerConnection):
     """For `call` only: the start of a response is read together with its size, so `fileno` does not announce it."""
 
     def __init__(self, *arguments: Any, **named: Any) -> None:

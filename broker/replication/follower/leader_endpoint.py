@@ -12,6 +12,7 @@ from odradek.broker.replication.follower._connection import LeaderConnection
 from odradek.broker.replication.follower.fetch_session_client import FetchSessionClient
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client._peer_connection import Openings
 from odradek.network.client.connection import Connection, CorrelationIds, SocketWrapper
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import PartitionData
@@ -85,6 +86,8 @@ class RemoteLeader:
         request_timeout_ms: int,
         receive_buffer_bytes: int,
         wrap: SocketWrapper | None = None,
+        *,
+        _openings: Openings | None = None,
     ) -> None:
         """`wrap` adds TLS or SASL to each connection."""
         self.node = node
@@ -98,6 +101,7 @@ class RemoteLeader:
         self._timeouts = (connect_timeout_ms, request_timeout_ms)
         self._receive_buffer_bytes = receive_buffer_bytes
         self._wrap = wrap
+        self._openings = _openings
         self._ids = CorrelationIds()
         self._connection: Connection | None = None
         self._closed = False
@@ -203,6 +207,7 @@ class RemoteLeader:
                 correlation_ids=self._ids,
                 receive_buffer_bytes=self._receive_buffer_bytes,
                 wrap=self._wrap,
+                openings=self._openings,
             )
             if self._closed:
                 connection.close()

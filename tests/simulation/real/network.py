@@ -159,17 +159,23 @@ class SimSocket:
         self._process = process
         self._timeout_ms: float | None = None
         self._link: Link | None = None
+        self._is_shut_down = False
 
     def settimeout(self, seconds: float | None) -> None:
         self._timeout_ms = None if seconds is None else seconds * 1000
 
     def setsockopt(self, *_: Any) -> None: ...
 
+    def dup(self) -> Any:
+        return SimpleNamespace(shutdown=self.shutdown, close=lambda: None)
+
     def connect(self, address: tuple[str, int]) -> None:
         net, owner = self._net, self._net.runtime
         began = owner.now_ns
         owner.sleep(net.delay())
         while True:
+            if self._is_shut_down:
+                raise ConnectionResetError("connection reset")
             server = net.listeners.get(address)
             if server is None:
                 raise ConnectionRefusedError(f"nobody listens at {address}")
@@ -207,6 +213,7 @@ class SimSocket:
         return _move(link.received, buffer)
 
     def shutdown(self, how: int) -> None:
+        self._is_shut_down = True
         if self._link is not None:
             self._link.reset()
 
