@@ -424,10 +424,12 @@ class BrokerServer:
             elif self.config.get_bool("controlled.shutdown.enable"):
                 self.state = BrokerState.PENDING_CONTROLLED_SHUTDOWN
                 stop_quietly("controlled shutdown", self._hand_over)
+            if self.session.is_overdue:
+                stop_quietly(_ZOOKEEPER, self.session.close)  # or each thread that waits for it would delay the stop
             self._stop_everything()
 
     def _hand_over(self) -> None:
-        hand_over_leadership(self.context)
+        hand_over_leadership(self.context, self.session)
 
     def _is_candidate(self) -> bool:
         """Whether the broker may become the controller. One that stops together with others may not."""

@@ -19,6 +19,7 @@ from odradek.controller import broker_connection
 from odradek.controller.channel_manager import ChannelManager
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
+from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.payloads import BrokerInfo
 from odradek.controller.zk.session import SessionHandler
 from odradek.log.management.manager import LogManager
@@ -96,8 +97,16 @@ def make_controller(
     )
 
 
-def hand_over_leadership(context: BrokerContext, together: Mapping[int, int] | None = None) -> None:
+def hand_over_leadership(
+    context: BrokerContext, session: KazooSession, together: Mapping[int, int] | None = None
+) -> None:
     wrap = context.peer_security.to_controller
     controlled_shutdown(
-        context.config, context.metadata_cache, lambda: context.broker_epoch, context.clock, wrap, together
+        context.config,
+        context.metadata_cache,
+        lambda: context.broker_epoch,
+        context.clock,
+        wrap,
+        together,
+        _is_zookeeper_away=lambda: session.is_overdue,
     )

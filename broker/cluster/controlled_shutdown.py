@@ -9,14 +9,18 @@ from collections.abc import Callable, Mapping
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.network.client.connection import Connection, ConnectionFailed, SocketWrapper
+from odradek.network.client._peer_connection import PeerConnection
+from odradek.network.client.connection import ConnectionFailed, SocketWrapper
 from odradek.network.protocol._machine_tags import StoppingBroker, StoppingBrokers
 from odradek.network.protocol._replica_tags import tags_of
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
 from odradek.timer.clock import Clock, pause
+from odradek.timer.worker import Worker
 
 logger = logging.getLogger("broker.cluster.controlled_shutdown")
+
+_CHECK_MS = 100
 
 
 def controlled_shutdown(
@@ -26,18 +30,29 @@ def controlled_shutdown(
     clock: Clock,
     wrap: SocketWrapper | None = None,
     together: Mapping[int, int] | None = None,
+    *,
+    _is_zookeeper_away: Callable[[], bool] = lambda: False,
 ) -> bool:
     """Try up to `controlled.shutdown.max.retries` times; returns whether this broker leads nothing any more. `wrap`
-    secures the connection to the controller. `together` has the epochs of the brokers that stop with this one."""
+    secures the connection to the controller. `together` has the epochs of the brokers that stop with this one.
+
+    It gives up once ZooKeeper has been away for a session timeout. Either the ensemble is down, and no controller can
+    move a leader, or it has ended this broker's session, and the leaders have moved already.
+    """
     attempts = config.get_int("controlled.shutdown.max.retries")
     backoff_ms = config.get_int("controlled.shutdown.retry.backoff.ms")
     for attempt in range(1, attempts + 1):
-        if _attempt(config, metadata_cache, broker_epoch(), clock, wrap, together):
+        if _is_zookeeper_away():
+            logger.warning("giving up the controlled shutdown: ZooKeeper has been unreachable for a session timeout")
+            return False
+        if _attempt(config, metadata_cache, broker_epoch(), clock, wrap, together, _is_zookeeper_away):
             logger.info("controlled shutdown succeeded")
             return True
         if attempt < attempts:
             logger.info("controlled shutdown attempt %d did not succeed, trying again", attempt)
-            pause(clock, backoff_ms)
+            until_ms = clock.monotonic_ms() + backoff_ms
+            while not _is_zookeeper_away() and (left_ms := until_ms - clock.monotonic_ms()) > 0:
+                pause(clock, min(left_ms, _CHECK_MS))
     logger.warning(
         "proceeding with an unclean shutdown: controlled shutdown did not succeed after %d attempts", attempts
     )
@@ -51,10 +66,10 @@ def _attempt(
     clock: Clock,
     wrap: SocketWrapper | None,
     together: Mapping[int, int] | None,
+    is_zookeeper_away: Callable[[], bool],
 ) -> bool:
-    controller = metadata_cache.controller_id
     listener = config.control_plane_listener_name or config.inter_broker_listener_name
-    node = None if controller is None else metadata_cache.broker_node(controller, listener)
+    node = metadata_cache.controller_node(listener)
     if node is None:
         logger.info("no controller is known")
         return False
@@ -64,14 +79,23 @@ def _attempt(
         stopping = [StoppingBroker(broker_id=broker, broker_epoch=epoch) for broker, epoch in together.items()]
         request.unknown_tags = tags_of(StoppingBrokers(brokers=stopping))
     timeout_ms = config.get_int("controller.socket.timeout.ms")
+    connection = PeerConnection(node.host, node.port, str(config.broker_id), clock, timeout_ms, timeout_ms, wrap=wrap)
+
+    def check() -> int:
+        if is_zookeeper_away() or metadata_cache.controller_node(listener) != node:
+            connection.close()
+        return _CHECK_MS
+
+    watch = Worker("controlled-shutdown-watch", check, clock)
+    watch.start()
     try:
-        with Connection(
-            node.host, node.port, str(config.broker_id), clock, timeout_ms, timeout_ms, wrap=wrap
-        ) as connection:
+        with connection:
             response = connection.call(request, version)
     except (ConnectionFailed, ProtocolError) as error:
         logger.info("controlled shutdown request to controller %d failed: %s", node.id, error)
         return False
+    finally:
+        watch.request_stop()
     if response.error_code != ErrorCode.NONE:
         logger.info(
             "controller %d rejected the controlled shutdown request: %s",

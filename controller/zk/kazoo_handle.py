@@ -70,12 +70,14 @@ class KazooHandle:
         client_options: dict[str, Any] | None = None,
         meters: SessionMeters | None = None,
         socket_path: str | None = None,
+        _on_disconnect: Callable[[], None] = lambda: None,
     ) -> None:
         self._meters = meters or SessionMeters()
         self._uses_sasl = bool((client_options or {}).get("sasl_options"))
         self._chroot = chroot
         self._handlers = handlers
         self._on_lost = on_lost
+        self._on_disconnect = _on_disconnect
         self._news = news
         self._secure_acls = secure_acls
         self._state_changed = threading.Condition()
@@ -299,6 +301,8 @@ class KazooHandle:
         self._set_connected(True)
 
     def _on_state(self, state: str) -> None:
+        if self._connected and state != KazooState.CONNECTED:
+            self._on_disconnect()
         if state == KazooState.SUSPENDED:
             logger.warning(
                 "Connection to ZooKeeper at %s lost, session %#x may still be alive",

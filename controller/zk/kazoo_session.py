@@ -123,6 +123,8 @@ class KazooSession:
         self._must_stop = must_stop
         self._client_options = client_options
         self._clock = clock
+        self._now_ms = (clock or SystemClock()).monotonic_ms
+        self._disconnected_ms = self._now_ms()
         self._news = ServerNews(clock or SystemClock())
         self._latency: Histogram | None = None
         if metrics is not None:
@@ -183,6 +185,14 @@ class KazooSession:
         """Whether there is a session and it has a connection at this moment."""
         handle = self._handle
         return handle is not None and handle.is_connected
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether there has been no connection for a session timeout."""
+        return not self.is_connected and self._now_ms() - self._disconnected_ms >= self.timeout_ms
+
+    def _note_disconnect(self) -> None:
+        self._disconnected_ms = self._now_ms()
 
     def waited_ns(self) -> int:
         return self._waited.ns
@@ -366,6 +376,7 @@ class KazooSession:
             client_options=client_options,
             meters=meters,
             socket_path=self._socket_path,
+            _on_disconnect=self._note_disconnect,
         )
 
     def _open_handle(self) -> KazooHandle:

@@ -46,6 +46,10 @@ class SimSession(ModelSession):
         return not self._is_cut()
 
     @property
+    def is_overdue(self) -> bool:
+        return self._is_cut() and self._net.runtime.now_ms() - self._heard_ms >= self.timeout_ms
+
+    @property
     def credentials(self) -> tuple[int, bytes]:
         return self.session_id, b""
 
