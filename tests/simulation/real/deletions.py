@@ -177,6 +177,13 @@ def a_start_without_an_epoch_is_compared_after_an_unclean_election(site):
 
 
 @script
+def a_start_is_compared_after_a_kill_while_the_replica_started_over(site):
+    _reuse_deleted_offsets(site)
+    _start_over_at(site, 36)
+    _returns_and_leads_without_loss(site)
+
+
+@script
 def a_start_without_an_epoch_stays_after_clean_elections(site):
     site.begin(10)
     site.stop(1)
