@@ -96,7 +96,8 @@ class FollowerCuts:
             return None
         if not self._is_expired(partition, log, leader_start):
             return lacking
-        if log.env.is_config_current(partition.topic_partition, log.topic_id, log.config):
+        tp, ask = partition.topic_partition, self.truncation.leader.followed.ask
+        if ask(tp, log.env.is_config_current, tp, log.topic_id, log.config):  # it waits for ZooKeeper
             log.maybe_increment_log_start_offset(lacking.stop, "the records before it have expired")
         return None
 
