@@ -108,7 +108,8 @@ def _is_held(call: Call[ListOffsetsRequest]) -> bool:
         topic.name: each.partition_index
         for topic in call.request.topics
         for each in topic.partitions
-        if not is_known(cache.snapshot, topic.name, each.partition_index) and deletions.time_ns(topic.name) is None
+        if not is_known(cache.snapshot, topic.name, each.partition_index)
+        and deletions.time_ns(topic.name, call.raw.received_ns) is None
     }
     is_allowed = all(may(call, Operation.DESCRIBE, ResourceType.TOPIC, name, explicit=False) for name in unknown)
     return is_allowed and holds_for_news(call.broker, call.raw, unknown.items())

@@ -10,6 +10,8 @@ from odradek.timer.clock import Clock
 
 MAX_ENTRIES: Final = 10_000
 """Beyond this many names and ids the oldest are forgotten, and count as topics that were never known."""
+MAX_AGE_NS: Final = 300 * 10**9
+"""By then clients have refreshed their metadata, so one that uses the name has heard that it is back."""
 
 
 class Deletions:
@@ -27,9 +29,11 @@ class Deletions:
         while len(times) > MAX_ENTRIES:
             times.popitem(last=False)
 
-    def time_ns(self, topic: str | bytes) -> int | None:
-        """When the topic with this name or id was deleted, by the monotonic clock; None if it has returned."""
-        return self._times_ns.get(topic)
+    def time_ns(self, topic: str | bytes, now_ns: int) -> int | None:
+        """When the topic with this name or id was deleted, by the monotonic clock; None if it may have returned."""
+        deleted_ns = self._times_ns.get(topic)
+        is_outdated = deleted_ns is not None and isinstance(topic, str) and now_ns - deleted_ns > MAX_AGE_NS
+        return None if is_outdated else deleted_ns
 
 
 def _only_in(one: MetadataSnapshot, other: MetadataSnapshot) -> list[str | bytes]:

@@ -5,7 +5,8 @@ it has ended. The request is then dispatched again, so all its checks are repeat
 
 - All holds of one request together last at most `odradek.request.hold.max.ms`.
 - A held request blocks its connection. So a cause that has outlasted a hold is *suspended*: no request waits for it
-  again until it has ended, or until no request has met it for a minute.
+  again until it has ended, or until no request has met it for a minute. A request may name its *sender*, and then
+  suspends the cause for that sender only.
 - A connection on which three holds have expired within a minute gets no further one meanwhile.
 - Held requests are limited in number and bytes. One that does not fit is not held.
 """
@@ -31,6 +32,8 @@ MAX_REQUESTS: Final = 10_000
 MAX_BYTES: Final = 64 << 20
 MAX_SUSPENDED: Final = 10_000
 SUSPENSION_MS: Final = 60_000
+_MAX_SENDERS: Final = 32
+"""A cause that this many senders have waited for in vain is suspended for all."""
 _MAX_EXPIRIES: Final = 3
 _MAX_HOLDS: Final = 8
 """A request is held at most this often, even if its causes end at once and come back."""
@@ -45,6 +48,7 @@ class Held:
     """Its handler notes here what it must not do twice."""
     goes_stale: bool = False
     """It must not take effect once its connection has closed, since its client may have sent newer requests."""
+    sender: Hashable = None
     used_ns: int = 0
     holds_left: int = _MAX_HOLDS
 
@@ -99,8 +103,8 @@ class Holds:
         self._purgatory: Purgatory[DelayedOperation] | None = None
         self._lock = threading.Lock()
         self._requests = self._bytes = 0
-        self._suspended: dict[Hashable, tuple[Callable[[], bool], int]] = {}
-        """Each key has its test, and the time at which a request last met it. The oldest comes first."""
+        self._suspended: dict[Hashable, tuple[Callable[[], bool], int, tuple[Hashable, ...]]] = {}
+        """Each key has its test, the time at which a request last met it, and its senders. The oldest comes first."""
 
     def open(self, purgatory: Purgatory[DelayedOperation], max_ms: int) -> None:
         self._purgatory, self.max_ms = purgatory, max_ms
@@ -112,6 +116,7 @@ class Holds:
         *,
         memo: Any = None,
         goes_stale: bool = False,
+        sender: Hashable = None,
         then: Callable[[], None] | None = None,
     ) -> bool:
         """Returns False if the request is not held, and the caller has to respond.
@@ -126,11 +131,11 @@ class Holds:
         if len(expiries) == _MAX_EXPIRIES and now - expiries[0] < SUSPENSION_MS:
             return False
         held = request.held or Held(now + self.max_ms)
-        causes = {key: has_ended for key, has_ended in causes.items() if not self._is_suspended(key, now)}
+        causes = {key: has_ended for key, has_ended in causes.items() if not self._is_suspended(key, sender, now)}
         if not (causes and held.holds_left and now < held.deadline_ms and self._reserve(request.size)):
             return False
         held.holds_left -= 1
-        held.memo, held.goes_stale, request.held = memo, goes_stale, held
+        held.memo, held.goes_stale, held.sender, request.held = memo, goes_stale, sender, held
         if request.dequeued_ns:
             held.used_ns = max(0, (request.local_done_ns or request.responder.now_ns()) - request.dequeued_ns)
         end = partial(self._end, request, then or request.dispatch_again)
@@ -154,15 +159,15 @@ class Holds:
         for each in () if self._purgatory is None else self._purgatory.cancel_for_key(key):
             each.force_complete()
 
-    def _is_suspended(self, key: Hashable, now_ms: int) -> bool:
+    def _is_suspended(self, key: Hashable, sender: Hashable, now_ms: int) -> bool:
         if (suspended := self._suspended.get(key)) is None:  # lock-free: one look-up
             return False
-        has_ended, met_ms = suspended
+        has_ended, met_ms, senders = suspended
         lasts = now_ms - met_ms < SUSPENSION_MS and not has_ended()
         with self._lock:
-            if self._suspended.pop(key, None) is not None and lasts:
-                self._suspended[key] = has_ended, now_ms
-        return lasts
+            if (current := self._suspended.pop(key, None)) is not None and lasts:
+                self._suspended[key] = has_ended, now_ms, current[2]
+        return lasts and (sender in senders or len(senders) == _MAX_SENDERS)
 
     def _reserve(self, size: int) -> bool:
         with self._lock:
@@ -180,7 +185,8 @@ class Holds:
             self._requests -= 1
             self._bytes -= request.size
             for key, has_ended in lasting.items():
-                self._suspended[key] = has_ended, held.deadline_ms
+                senders = {held.sender, *(self._suspended[key][2] if key in self._suspended else ())}
+                self._suspended[key] = has_ended, held.deadline_ms, tuple(senders)[:_MAX_SENDERS]
                 if len(self._suspended) > MAX_SUSPENDED:
                     del self._suspended[next(iter(self._suspended))]
         then()

@@ -7,7 +7,7 @@ partition first. If the leader then refused a producer's first batch and accepte
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Hashable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -58,7 +58,9 @@ def is_known(snapshot: MetadataSnapshot, topic: str | bytes, index: int) -> bool
     return index in snapshot.topics.get(name, ())
 
 
-def holds_for_news(broker: BrokerContext, request: Request, partitions: Iterable[tuple[str | bytes, int]]) -> bool:
+def holds_for_news(
+    broker: BrokerContext, request: Request, partitions: Iterable[tuple[str | bytes, int]], sender: Hashable = None
+) -> bool:
     """Whether a request for these unknown partitions is held. It does not wait for those that cannot exist.
 
     One partition stands for its topic, since new ones are described together. Each API has its own keys, so a monitor
@@ -69,7 +71,7 @@ def holds_for_news(broker: BrokerContext, request: Request, partitions: Iterable
         for topic, index in partitions
         if index >= 0 and 0 < len(topic) <= _MAX_NAME and topic != ZERO_UUID
     }
-    return broker.holds.hold(request, causes)
+    return broker.holds.hold(request, causes, sender=sender)
 
 
 def _is_known_now(cache: MetadataCache, topic: str | bytes, index: int) -> bool:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from typing import TYPE_CHECKING
 
 from odradek.broker.requests._holds.topics import holds_for_news, is_known
 from odradek.broker.requests._produce.admission import Produce
 from odradek.broker.requests._produce.routes import Routes
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET, RecordBatch
 from odradek.network.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
@@ -24,7 +26,20 @@ def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce
     ]
     if not unknown or _is_denied(broker, produce):
         return False
-    return holds_for_news(broker, produce.request, unknown)
+    return holds_for_news(broker, produce.request, unknown, _writer_of(produce))
+
+
+def _writer_of(produce: Produce) -> Hashable:
+    """One writer's wait in vain must not cost the next one its first batch, so each waits once by itself.
+
+    Those with `acks=0` count as one, since each failure gives them a new connection.
+    """
+    if produce.acks == 0:
+        return None
+    records = next(records for topic in produce.topics for records in topic.sent.values())
+    if len(records) >= HEADER_SIZE and records[MAGIC_OFFSET] == 2 and (number := RecordBatch(records).producer_id) >= 0:
+        return number
+    return produce.request.connection.id
 
 
 def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bool:
@@ -33,7 +48,7 @@ def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bo
     A producer with `acks=0` that was connected during the deletion goes on writing until its connection closes. Only
     then does it ask for the topic, which may create it, so a hold would add to its losses.
     """
-    if (deleted_ns := broker.holds.deletions.time_ns(topic)) is None:
+    if (deleted_ns := broker.holds.deletions.time_ns(topic, produce.request.received_ns)) is None:
         return True
     return isinstance(topic, str) and (produce.acks != 0 or produce.request.connection.opened_ns > deleted_ns)
 

@@ -223,6 +223,22 @@ def test_only_a_writer_waits_for_a_deleted_name_and_only_once(site):
     assert [each.ms // AT_ONCE_MS for each in answers] == [0, 10, 0]
 
 
+def test_a_writer_that_has_waited_in_vain_costs_no_other_its_first_batch(site):
+    plain = wire.produce_request(TP.topic, wire.batch([b"a"]), acks=1)
+
+    def write_thrice(client):
+        began = client.clock.monotonic_ms()
+        for _ in range(3):
+            client.ask(1, plain, 9)
+        return (client.clock.monotonic_ms() - began) // BOUND_MS
+
+    assert site.run(write_thrice) == 1
+    site.tell_the_leader_last()
+    held = [site.send(1, each, 9) for each in (first_batch(), plain)]
+    site.cluster.heal()
+    assert [site.answer(each).codes for each in held] == [set(), set()]
+
+
 @pytest.mark.parametrize("site", [KAFKA4], indirect=True)
 @pytest.mark.parametrize("is_recreated", [False, True])
 def test_nothing_waits_for_a_deleted_id(site, is_recreated):
