@@ -16,6 +16,8 @@ from odradek.broker.replication.results import LogReadResult
 from odradek.log.topic_partition import TopicPartition
 
 MIN_PARTITIONS: Final = 4
+_MAX_KINDS: Final = 8
+"""Consumers with other settings would replace each other's entries, so this many kinds get their own."""
 _RESULT: Final = itemgetter(1)
 
 _Known = dict[PartitionKey, CachedPartition]
@@ -26,12 +28,15 @@ class RepeatedFetches:
 
     def __init__(self) -> None:
         self._layout_version = -1
-        self._by_isolation: tuple[_Known, _Known] = {}, {}
+        self._kinds: dict[tuple[int, int], _Known] = {}
 
-    def context(self, wanted: Sequence[Wanted], reads_committed: bool, layout_version: int) -> FetchContext:
-        if layout_version != self._layout_version:  # this drops the entries of deleted topics
-            self._layout_version, self._by_isolation = layout_version, ({}, {})
-        return _RepeatedContext(wanted, self._by_isolation[reads_committed])
+    def context(self, wanted: Sequence[Wanted], isolation_level: int, layout_version: int) -> FetchContext:
+        kinds, kind = self._kinds, (isolation_level, wanted[0][1].max_bytes)
+        # Starting over drops the entries of deleted topics, and of consumers that have gone.
+        if layout_version != self._layout_version or (kind not in kinds and len(kinds) >= _MAX_KINDS):
+            self._layout_version = layout_version
+            kinds = self._kinds = {}
+        return _RepeatedContext(wanted, kinds.setdefault(kind, {}))
 
 
 class _RepeatedContext(FetchContext):

@@ -21,28 +21,26 @@ class _FetchPurgatory(Purgatory[DelayedOperation]):
     """A fetch can also listen to whole topics here. It learns which partition is checked, without a key for each."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
-        self.listeners: dict[str, tuple[_Listener, ...]] = {}
-        """By topic. Reading is lock-free, since each tuple is replaced as a whole."""
+        self.listeners: dict[str, dict[_Listener, None]] = {}
+        """By topic. Reading is lock-free: a look-up and a copy are one step each."""
         self._listeners_lock = threading.Lock()
         super().__init__(*arguments, **options)
 
     def listen(self, topics: Iterable[str], listener: _Listener) -> None:
         with self._listeners_lock:
             for topic in topics:
-                self.listeners[topic] = (*self.listeners.get(topic, ()), listener)
+                self.listeners.setdefault(topic, {})[listener] = None
 
     def stop_listening(self, topics: Iterable[str], listener: _Listener) -> None:
         with self._listeners_lock:
             for topic in topics:
-                if len(listeners := self.listeners[topic]) == 1:
+                del self.listeners[topic][listener]
+                if not self.listeners[topic]:
                     del self.listeners[topic]
-                else:
-                    at = listeners.index(listener)
-                    self.listeners[topic] = listeners[:at] + listeners[at + 1 :]
 
     def check_and_complete(self, key: Hashable) -> int:
         if self.listeners and isinstance(key, tuple):
-            for listener in self.listeners.get(key[0], ()):
+            for listener in list(self.listeners.get(key[0], ())):
                 listener(key)
         return Purgatory.check_and_complete(self, key)
 

@@ -154,7 +154,9 @@ class Alignment:
             self._followed.delay(tp)
         elif partition.truncations != truncations:
             log = partition.log or log
-            self._followed.restart_at(tp, state, log, log.log_end_offset, 1, self._followed.first_state(log.latest_epoch))
+            self._followed.restart_at(
+                tp, state, log, log.log_end_offset, 1, self._followed.first_state(log.latest_epoch)
+            )
         else:
             self._states.put_last(tp, state.with_(state=self._followed.first_state(log.latest_epoch)))
 

@@ -67,10 +67,8 @@ def serve(
             is_broker = is_follower and (not checks or _may_act_as_broker(broker, request))
             if is_broker:
                 connection.patience_ms = asked.max_wait_ms
-            if asked.count >= MIN_PARTITIONS and (session_id, epoch, asked.replica_id) == _SESSIONLESS_CONSUMER:
-                context = broker.repeated_fetches.context(
-                    asked.wanted, asked.isolation_level == 1, snapshot.layout_version
-                )
+            if len(asked.wanted) >= MIN_PARTITIONS and (session_id, epoch, asked.replica_id) == _SESSIONLESS_CONSUMER:
+                context = broker.repeated_fetches.context(asked.wanted, asked.isolation_level, snapshot.layout_version)
             else:
                 context = sessions.context(
                     asked.version, session_id, epoch, is_broker, asked.wanted, asked.forgotten, resolve,
