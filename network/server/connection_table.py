@@ -61,7 +61,7 @@ class ConnectionTable:
         self.readers: dict[int, ServerConnection] = {}
         """The connections that are registered for reading, by descriptor."""
         self.draining = False
-        """No request is begun any more; may be set from any thread."""
+        """Only followers' requests are still begun; may be set from any thread."""
         self._listener_name = listener_name
         self._quotas = quotas
         self._now = clock.monotonic_ns
@@ -204,10 +204,11 @@ class ConnectionTable:
                 self.close_in_order(connection, "closed: the supported API versions have changed", logging.DEBUG)
 
     def drain(self) -> None:
-        """Read no more from any connection."""
+        """Read no more, except from followers, whose fetches let the waiting writes succeed."""
         for connection in self._connections:
-            connection.flow.pause(DRAINING)
-            self.stop_reading(connection)
+            if not connection.is_of_follower:
+                connection.flow.pause(DRAINING)
+                self.stop_reading(connection)
 
     def close_excess(self) -> None:
         """While the broker has more connections than its limit, close one: one that closes anyway, else the least

@@ -313,7 +313,7 @@ class RequestReader(Admission):
             return False
         if len(flow.unsent) >= _COALESCE_REQUESTS:
             self._writer.flush(connection)
-        if flow.pauses or self._table.draining:
+        if flow.pauses or (self._table.draining and not connection.is_of_follower):
             return False
         at, end_of_view = connection.ahead_at + 4, len(view)
         if at > end_of_view:
@@ -405,7 +405,7 @@ class RequestReader(Admission):
             self._baton.run(self._run_inline, request)
         elif not channel.put(request):
             request.release_buffer()
-            self._table.close(request.link, "the server is shutting down", logging.DEBUG)
+            request.close_connection()  # the server is shutting down
 
     def _run_inline(self, request: Request) -> None:
         run_request(request, self._handler, self._now())

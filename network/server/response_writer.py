@@ -235,7 +235,9 @@ class ResponseWriter:
     def _end_due(self, connection: ServerConnection) -> None:
         """Send the responses that have waited for an earlier one."""
         while (answer := connection.flow.next_due()) is not None:
-            self._end(connection, *answer)
+            request, kind, payload = answer
+            request.response_dequeued_ns = self.now_ns()
+            self._end(connection, request, kind, payload)
 
     def _end(self, connection: ServerConnection, request: Request, kind: int, payload: Any) -> None:
         """It is this request's turn."""

@@ -6,6 +6,7 @@ from contextlib import suppress
 from io import BytesIO
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.network.protocol.api import ApiKey
 from odradek.network.server import _flow, mute
 from odradek.network.server.outbox import Outbox
 
@@ -110,6 +111,10 @@ class ServerConnection:
         self.reading = False  # registered with the loop
         self.writing = False
         self.closed = False
+
+    @property
+    def is_of_follower(self) -> bool:
+        return self.info.patience_ms is not None and self.info.api_key == ApiKey.FETCH
 
     def end_input(self) -> None:
         """From now on it reads as if the peer had closed it after the bytes that have arrived."""

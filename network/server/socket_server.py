@@ -247,7 +247,7 @@ class SocketServer:
     def shutdown(self) -> None:
         """Give requests in flight a second to be answered, then close every connection and end every thread.
 
-        A request that waits in a purgatory is not waited for: its response is dropped when it comes.
+        Of the requests in a purgatory, only writes that await their replicas are waited for.
         """
         if not self._started:
             self._close_sockets()

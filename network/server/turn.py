@@ -36,10 +36,10 @@ class Turn:
         dispatch: Callable[[Request], None],
         baton: Baton | None = None,
     ) -> None:
+        """`table` has no effect, and is accepted for earlier callers."""
         self.groups: dict[int, list[Request]] = {key: [] for key in handlers}
         """By API key. Each list stays the same object, so that connections can refer to it."""
         self._handlers = [(self.groups[key], handler) for key, handler in handlers.items()]
-        self._table = table
         self._dispatch = dispatch
         self._baton = baton or Baton()
         self._declined: deque[Request] = deque()
@@ -87,7 +87,7 @@ class Turn:
         for request in requests:
             request.release_buffer()
             if request in request.link.flow.owed:
-                self._table.close(request.link)
+                request.close_connection()
         self.finish()
 
 

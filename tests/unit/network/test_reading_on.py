@@ -33,6 +33,7 @@ class Waiting(EchoBroker):
 
     def group(self, requests):
         for request in requests:
+            assert request.header.client_id != "fail"
             self(request)
         return []
 
@@ -106,6 +107,7 @@ CLOSES = {
     "empty": lambda client, _: client.send(framed(b"")),
     "unknown version": lambda client, _: client.send(framed(struct.pack(">hhihb", 0, 99, 2, -1, 0))),
     "expired session": lambda client, _: client.send(produce_frame(2).replace(b"test", b"late")),
+    "failing handler": lambda client, _: client.send(produce_frame(2).replace(b"test", b"fail")),
     "half closed": lambda client, _: client.socket.shutdown(socket.SHUT_WR),
     "cut off": lambda client, _: (client.send(produce_frame(2)[:20]), client.socket.shutdown(socket.SHUT_WR)),
     "clean stop": lambda _, server: threading.Thread(target=server.shutdown).start(),
