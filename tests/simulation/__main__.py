@@ -14,6 +14,7 @@ from collections import Counter
 from dataclasses import replace
 
 from tests.simulation.real import losses
+from tests.simulation.real.ahead import HANDOVER
 from tests.simulation.real.churn import KINDS, RECREATION
 from tests.simulation.real.faults import SINGLE
 from tests.simulation.real.hangs import HANG
@@ -23,7 +24,7 @@ from tests.simulation.real.shrink import shrink
 
 SHARES_EVERY = 5
 """One seed in so many is run a second time, with share groups; another one with churn; a third with losses; a
-fourth with hung disks."""
+fourth with hung disks; a fifth with clients that send ahead."""
 
 
 def main() -> int:
@@ -36,7 +37,7 @@ def main() -> int:
     parser.add_argument("--keep-going", action="store_true", help="name a seed that fails, unshrunk, and go on")
     parser.add_argument(
         "--only",
-        choices=sorted({*SINGLE, *REPERTOIRE.stories, *KINDS, *losses.KINDS, HANG}),
+        choices=sorted({*SINGLE, *REPERTOIRE.stories, *KINDS, *losses.KINDS, HANG, HANDOVER}),
         help="faults of this kind alone",
     )
     parser.add_argument("--seconds", type=float, help="simulated time under faults (default: 14, one broker 6)")
@@ -46,13 +47,16 @@ def main() -> int:
     scenario.add_argument("--churn", action="store_true", help="run every seed with churn, and only so")
     scenario.add_argument("--losses", action="store_true", help="run every seed with lost data, and only so")
     scenario.add_argument("--hangs", action="store_true", help="run every seed with hung disks, and only so")
+    scenario.add_argument("--ahead", action="store_true", help="run every seed with requests sent ahead, and only so")
     options = parser.parse_args()
-    if (options.shares or options.losses or options.hangs) and options.brokers < 3:
-        parser.error("--shares, --losses and --hangs need at least three brokers")
+    if (options.shares or options.losses or options.hangs or options.ahead) and options.brokers < 3:
+        parser.error("--shares, --losses, --hangs and --ahead need at least three brokers")
     if options.only in losses.KINDS and not options.losses:
         parser.error(f"--only '{options.only}' needs --losses")
     if options.only == HANG and not options.hangs:
         parser.error(f"--only {HANG} needs --hangs")
+    if options.only == HANDOVER and not options.ahead:
+        parser.error(f"--only {HANDOVER} needs --ahead")
     if options.churn and options.brokers == 2:
         parser.error("--churn needs one broker, or at least three")
     if options.only == RECREATION and not options.churn:
@@ -75,20 +79,21 @@ def main() -> int:
 def _plans(seed: int, plan: Plan, options: argparse.Namespace) -> list[Plan]:
     shares, churn = replace(plan, has_shares=True), replace(plan, has_churn=True)
     lossy, hung = replace(plan, has_losses=True), replace(plan, has_hangs=True)
-    if options.hangs:
-        return [hung]
+    ahead = replace(plan, sends_ahead=True)
+    if options.hangs or options.ahead:
+        return [hung if options.hangs else ahead]
     if options.shares or options.churn or options.losses:
         return [shares if options.shares else churn if options.churn else lossy]
     if options.plain or options.brokers < 3:
         return [plan]
-    second = {SHARES_EVERY - 1: shares, 1: churn, 2: lossy, 3: hung}.get(seed % SHARES_EVERY)
-    return [plan] if second is None else [plan, second]
+    return [plan, (ahead, churn, lossy, hung, shares)[seed % SHARES_EVERY]]
 
 
 def _passes(seed: int, plan: Plan, options: argparse.Namespace) -> bool:
     outcome = run(seed, plan)
     name = f"seed {seed}{' (--shares)' if plan.has_shares else ''}{' (--churn)' if plan.has_churn else ''}"
     name += " (--losses)" if plan.has_losses else " (--hangs)" if plan.has_hangs else ""
+    name += " (--ahead)" if plan.sends_ahead else ""
     if options.trace:
         print("\n".join(outcome.trace))
     if outcome.problem is not None and options.keep_going:
@@ -99,9 +104,8 @@ def _passes(seed: int, plan: Plan, options: argparse.Namespace) -> bool:
         print(f"{name} fails with {len(outcome.faults)} faults: {outcome.problem}")
         print("\n".join(outcome.trace))
         return False
-    counts = (
-        outcome.shares + outcome.churn + outcome.losses + outcome.hangs + Counter(replayed=outcome.replayed.total())
-    )
+    counts = outcome.shares + outcome.churn + outcome.losses + outcome.hangs + outcome.ahead
+    counts += Counter(replayed=outcome.replayed.total())
     more = "".join(f", {what}: {count}" for what, count in sorted(counts.items()))
     print(
         f"{name}: {outcome.acked} records acknowledged, {outcome.committed} transactions committed, "

@@ -87,9 +87,13 @@ class Client:
         connection = self._connections.get(broker)
         if connection is None or connection.closed:
             host = self.cluster.brokers[broker].host
-            connection = Connection(host, PORT, self.name, self.clock, CALL_MS, CALL_MS)
+            connection = Connection(host, PORT, self.name, self.clock, CALL_MS, CALL_MS, wrap=self.wrap)
             self._connections[broker] = connection
         return connection
+
+    def wrap(self, socket: Any, host: str) -> Any:
+        """The socket that a new connection uses."""
+        return socket
 
     def ask(self, broker: int, request: Any, version: int) -> Any:
         """Raises ConnectionFailed."""

@@ -71,7 +71,7 @@ class History:
         """A reader got this record, which is committed therefore."""
         where = (topic, partition)
         if isolation:
-            self._saw_transaction(partition, value)
+            self._saw_transaction(partition, value.partition(b"/")[0])  # `t:7/2` is a record of the transaction `t:7`
         known = self.seen.setdefault(where, {}).setdefault(offset, value)
         if known != value:
             self.broken(

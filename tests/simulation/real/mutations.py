@@ -2,7 +2,8 @@
 
 Those of the controller and of the replicas by themselves are planted here, too (`tests/simulation/mutations.py` and
 `replica_mutations.py`); those in groups of the consumer protocol are in `consumer_mutations.py`, those in
-share groups in `share_mutations.py`, and those that need churn in `churn_mutations.py`.
+share groups in `share_mutations.py`, those that need churn in `churn_mutations.py`, and those in reading ahead in
+`ahead_mutations.py`.
 """
 
 from __future__ import annotations
@@ -44,10 +45,11 @@ from tests.simulation import mutations as of_controllers
 from tests.simulation import replica_mutations as of_replicas
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.planted import Mutant, MutantSurvived, Patch, Plant
+from tests.simulation.real import ahead_mutations as of_ahead
 from tests.simulation.real import churn_mutations as of_churn
 from tests.simulation.real import consumer_mutations as of_consumers
 from tests.simulation.real import share_mutations as of_shares
-from tests.simulation.real.run import CHURN, ONE_BROKER, SHARE_GROUPS, Plan, freeze_modules, run
+from tests.simulation.real.run import AHEAD, CHURN, ONE_BROKER, SHARE_GROUPS, Plan, freeze_modules, run
 
 THREE_BROKERS = Plan()
 MUTATIONS: dict[str, tuple[Mutant, Plan]] = {}
@@ -339,6 +341,7 @@ def _add_others() -> None:
                 MUTATIONS[name] = Mutant(mutant.plant, IN_WHOLE_BROKERS.get(name, mutant.invariant)), THREE_BROKERS
     MUTATIONS.update({name: (mutant, SHARE_GROUPS) for name, mutant in of_shares.MUTATIONS.items()})
     MUTATIONS.update({name: (mutant, CHURN) for name, mutant in of_churn.MUTATIONS.items()})
+    MUTATIONS.update({name: (mutant, AHEAD) for name, mutant in of_ahead.MUTATIONS.items()})
 
 
 _add_others()

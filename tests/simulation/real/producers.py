@@ -230,9 +230,7 @@ class Transactions(Producer):
         self.history.begun(value)
         for partition in range(PARTITIONS):
             self.until(lambda at=partition: self._add(at))
-            sequence = self.sequences.get(partition, 0)
-            self.sequences[partition] = sequence + 1
-            self.until(lambda at=partition, first=sequence: self.produce(at, [(None, value)], first, self.name))
+            self.write(partition, value)
         has_offset = self.rng.random() < self.offsets_chance
         if has_offset:
             self.history.offsets[self.number] = value
@@ -249,6 +247,11 @@ class Transactions(Producer):
         self.history.ended(value, commit)
         if has_offset:
             self.history.stable_offset(stable_offset(self), all_is_read=False)
+
+    def write(self, partition: int, value: bytes) -> None:
+        sequence = self.sequences.get(partition, 0)
+        self.sequences[partition] = sequence + 1
+        self.until(lambda: self.produce(partition, [(None, value)], sequence, self.name))
 
     def before_end(self) -> None:
         """More work in the open transaction."""

@@ -17,7 +17,7 @@ from odradek.broker.assembly.handlers import import_handlers
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.real import churn, hangs, shares
+from tests.simulation.real import ahead, churn, hangs, shares
 from tests.simulation.real.absences import Absences
 from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
 from tests.simulation.real.brokers import Cluster, SimBroker, state_of_group
@@ -77,6 +77,8 @@ class Plan:
     """Whether brokers lose flushed data: see `losses.py`."""
     has_hangs: bool = False
     """Whether disks hang: see `hangs.py`."""
+    sends_ahead: bool = False
+    """Whether the clients of `ahead.py` replace the other producers and the groups."""
 
 
 ONE_BROKER = Plan(
@@ -95,6 +97,7 @@ ONE_BROKER = Plan(
 SHARE_GROUPS = Plan(has_shares=True)
 CHURN = Plan(has_churn=True)
 LOSSES = Plan(has_losses=True)
+AHEAD = Plan(sends_ahead=True)
 
 
 @dataclass
@@ -122,6 +125,8 @@ class Outcome:
     losses: Counter[str] = field(default_factory=Counter)
     """The preludes and damages that happened."""
     hangs: Counter[str] = field(default_factory=Counter)
+    ahead: Counter[str] = field(default_factory=Counter)
+    """See `AheadScenario.counts`."""
 
 
 class Run:
@@ -141,6 +146,7 @@ class Run:
         self.churn: churn.ChurnScenario | None = None
         self.losses: Losses | None = None
         self.hangs: hangs.Hangs | None = None
+        self.ahead: ahead.AheadScenario | None = None
 
     def go(self) -> None:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
@@ -169,6 +175,9 @@ class Run:
             cluster.config = hangs.CONFIG | cluster.config
             self.hangs = hangs.Hangs(cluster, self.history)
             repertoire = self.hangs.repertoire
+        if self.plan.sends_ahead:
+            self.ahead = ahead.AheadScenario(cluster, self.history)
+            repertoire = self.ahead.repertoire
         self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, repertoire)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
@@ -189,6 +198,9 @@ class Run:
         if self.losses is not None:
             cluster.runtime.run_for(rng.randint(1_000, 3_000))  # so that there are segments to lose
             self.faults.first(LOSS)
+        if self.ahead is not None:
+            cluster.runtime.run_for(1_000)  # so that the coordinators have loaded
+            self.faults.first(ahead.HANDOVER)
         while cluster.runtime.now_ms() < end:
             self.faults.next()
         if self.hangs is not None:
@@ -197,7 +209,10 @@ class Run:
 
     def _start_clients(self) -> None:
         cluster, history = self.cluster, self.history
-        if self.churn is None:
+        if self.ahead is not None:
+            self.clients += [*self.ahead.clients, Operator(cluster, "o1", history), DiskMover(cluster, "d1", history)]
+            self._add_readers()
+        elif self.churn is None:
             self._add_clients()
         else:
             if len(cluster.brokers) >= 3:
@@ -227,11 +242,15 @@ class Run:
                 self.clients.append(CrowdMember(cluster, f"x{number}", history))
                 self.clients.append(Member(cluster, f"m{number}", self.groups))
                 self.clients.append(ConsumerMember(cluster, f"c{number}", self.consumers))
+        self._add_readers()
+        if several:
+            self.readers[0].group = "g"
+
+    def _add_readers(self) -> None:
+        cluster, history = self.cluster, self.history
         for partition in range(PARTITIONS):
             for topic, isolation in (("queue", 0), ("bank", 1)):
                 self.readers.append(Reader(cluster, f"r-{topic}-{partition}", history, topic, partition, isolation))
-        if several:
-            self.readers[0].group = "g"
 
     def steps(self) -> dict[str, int]:
         """How many each client has begun."""
@@ -269,6 +288,9 @@ class Run:
         )
         self._end(consumers)
         self._await_replicas()
+        if self.ahead is not None:
+            self.ahead.finish(REST_MS)
+            self._await_replicas()
         spare = all(len(self.znodes.replicas("queue", partition)) >= 3 for partition in range(PARTITIONS))
         if spare and self.churn is None and Random(f"{cluster.seed} trial").random() < 0.5:
             self._try_without_one()
@@ -430,4 +452,5 @@ def _run(seed: int, plan: Plan) -> Outcome:
         cluster.net.grouped_requests, Counter() if one.shares is None else one.shares.counts,
         Counter() if one.churn is None else one.churn.counts, one.replays.counts,
         Counter() if one.losses is None else one.losses.counts, Counter() if one.hangs is None else one.hangs.counts,
+        Counter() if one.ahead is None else one.ahead.counts,
     )  # fmt: skip

@@ -53,6 +53,12 @@ FOUND_SOON = (
     "offsets_are_known_by_topic_name",
     "a_starting_broker_knows_no_topics",
     "a_closed_classic_member_keeps_its_instance_id",
+    "responses_leave_when_they_are_ready",
+    "a_write_in_the_handler_pool_is_overtaken",
+    "a_fetch_overtakes_commits",
+    "an_earlier_commit_ends_the_later_ones",
+    "more_batches_wait_than_a_retry_finds",
+    "a_closed_connection_keeps_its_memory",
 )
 
 

@@ -36,7 +36,7 @@ def acknowledged(lines: list[str]) -> int:
     return sum(int(line.partition(": ")[2].split()[0]) for line in lines)
 
 
-@pytest.mark.parametrize("scenario", ["plain", "shares", "churn", "losses", "hangs"])
+@pytest.mark.parametrize("scenario", ["plain", "shares", "churn", "losses", "hangs", "ahead"])
 def test_a_short_run_of_each_scenario_passes(scenario) -> None:
     summary = simulate(2, f"--{scenario}", "--seconds", 3)
     progress = "transactions committed" if scenario == "churn" else "records acknowledged"
@@ -124,7 +124,7 @@ def test_requests_that_arrive_while_the_network_thread_is_busy_are_handled_in_gr
 
 
 def test_five_brokers_keep_what_they_acknowledged() -> None:
-    assert acknowledged(simulate("7100110", "--brokers", "5").splitlines()) > 0
+    assert acknowledged(simulate("7100110", "--brokers", "5", "--plain").splitlines()) > 0
 
 
 def test_share_groups_get_every_record_until_it_is_finished() -> None:
@@ -140,6 +140,14 @@ def test_groups_and_offsets_stay_right_through_churn() -> None:
     counted = ("upgrades", "downgrades", "offsets in transactions", "groups deleted", "offsets deleted")
     for what in (*counted, "offsets fetched", "recreations", "replayed"):
         assert any(re.search(f", {what}: [1-9]", line) for line in lines), (what, lines)
+
+
+@pytest.mark.system
+@pytest.mark.long
+def test_leaders_change_while_each_kind_of_client_is_ahead() -> None:
+    summaries = simulate(0, 6, "--ahead", "--only", "handover", "--seconds", 10)
+    for client in ("plain", "idempotent", "transactional", "committer"):
+        assert f", {client} ahead at a change of leader: " in summaries, summaries
 
 
 def test_replays_leave_the_trace_as_it_is() -> None:
