@@ -152,7 +152,8 @@ class Alignment:
             self._followed.mark_failed(tp)
         elif not (may_follow and self._cuts.restore(partition, partition.log or log, leader_start)):
             self._followed.delay(tp)
-        elif partition.truncations != truncations:
+        elif partition.truncations != truncations or state.fetch_offset > log.log_end_offset:
+            # An earlier attempt may have cut the log, and then have ended in a question.
             log = partition.log or log
             self._followed.restart_at(
                 tp, state, log, log.log_end_offset, 1, self._followed.first_state(log.latest_epoch)

@@ -4,8 +4,11 @@ import threading
 
 import pytest
 
+from odradek.broker.replication.follower._histories import set_history
+from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FollowerSide, ReplicaFetcher
 from odradek.broker.replication.results import EpochEndOffset
+from odradek.network.protocol._replica_tags import History
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import EpochEndOffset as Diverging
 from odradek.network.protocol.messages.fetch import PartitionData
@@ -86,3 +89,30 @@ def test_a_fetcher_does_not_look_idle_while_its_only_partition_moves_to_the_end(
     )
     follower.fetcher.step()
     assert set(counts) == {1}
+
+
+def test_a_resize_between_a_cut_and_the_next_question_leaves_no_offset_beyond_the_log(tmp_path):
+    follower = Follower(tmp_path)
+    fetcher, leader, log = follower.fetcher, follower.leader, follower.log
+    follower.broker.manager.log_manager.update_topic_config(TP.topic, {})
+    follower.broker.partition.truncate_fully_and_start_at(20)  # the leader starts at 10
+    for epoch in (1, 2):
+        append(log, b"v", epoch=epoch)
+    set_history(follower.broker.partition, History.ADOPTED)
+    log.update_high_watermark(22)
+    resized = []
+
+    def epoch_end_offsets(asked):
+        if log.log_end_offset == 21 and not resized:
+            resized.append(state := fetcher.remove([TP])[TP])
+            fetcher.add({TP: InitialFetchState(state.topic_id, None, 5, state.fetch_offset)})
+        return {TP: EpochEndOffset(1, 21)}
+
+    leader.offset, leader.epoch_end_offsets = lambda *_: 10, epoch_end_offsets
+    leader._offsets, leader.offsets[-4] = lambda *_: {TP: 10}, 0
+    fetcher.remove([TP])
+    follower.follow(5)
+    fetcher.step()
+    fetcher.step()
+    assert resized
+    assert fetcher.remove([TP])[TP].fetch_offset == log.log_end_offset == 21
