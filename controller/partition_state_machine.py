@@ -28,6 +28,7 @@ from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState
+from odradek.controller.zk.session import SessionExpiredError
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
 
@@ -203,7 +204,7 @@ class PartitionStateMachine:
             for topic, config in self._zk.topic_configs(topics).items():
                 text = config.get("unclean.leader.election.enable")
                 allowed[topic] = default if text is None else text.strip().lower() == "true"
-        except ControllerMovedError:
+        except (ControllerMovedError, SessionExpiredError):
             raise
         except Exception as error:
             logger.exception("Could not read topic configs for an election")
@@ -217,14 +218,15 @@ class PartitionStateMachine:
     ) -> Results:
         """Move `partitions` to `target`; for elections, the new leadership or the failure of each.
 
-        Raises only `ControllerMovedError`. Other errors are logged and given as the result of each partition.
+        Raises only `ControllerMovedError` and `SessionExpiredError`. Other errors are logged and given as the result of
+        each partition.
         """
         if not partitions:
             return {}
         try:
             with self._batch:
                 return self._change(partitions, target, rule)
-        except ControllerMovedError:
+        except (ControllerMovedError, SessionExpiredError):
             raise
         except Exception as error:
             logger.exception("Moving partitions to %s failed", target.name)

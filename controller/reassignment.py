@@ -212,7 +212,7 @@ class Reassignment:
         moves = {partition: assignment for partition, assignment in wanted.items() if results[partition].ok}
         try:
             failed = self._advance(moves)
-        except ControllerMovedError:
+        except (ControllerMovedError, SessionExpiredError):
             raise
         except Exception as error:
             logger.exception("Could not reassign partitions of %s", sorted({each.topic for each in moves}))

@@ -18,6 +18,7 @@ from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState
+from odradek.controller.zk.session import SessionExpiredError
 from odradek.log.topic_partition import TopicPartition
 
 logger = logging.getLogger("controller.replica_state_machine")
@@ -60,7 +61,7 @@ class ReplicaStateMachine:
         self.change(offline, ReplicaStatus.OFFLINE)
 
     def change(self, replicas: Sequence[PartitionReplica], target: ReplicaStatus) -> None:
-        """Move `replicas` to `target`. Raises only `ControllerMovedError`; other errors are logged."""
+        """Move `replicas` to `target`. Raises `ControllerMovedError` and `SessionExpiredError`, and logs others."""
         if not replicas:
             return
         try:
@@ -70,7 +71,7 @@ class ReplicaStateMachine:
                     by_broker.setdefault(replica.replica, []).append(replica)
                 for broker in sorted(by_broker):
                     self._change(broker, by_broker[broker], target)
-        except ControllerMovedError:
+        except (ControllerMovedError, SessionExpiredError):
             raise
         except Exception:
             logger.exception("Moving replicas to %s failed", target.name)

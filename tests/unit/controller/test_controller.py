@@ -6,10 +6,13 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any
 
+import pytest
+
 from odradek.controller.states import PartitionStatus, ReplicaStatus
 from odradek.controller.zk import paths
 from odradek.controller.zk.ops import SetData
 from odradek.controller.zk.payloads import PartitionState, ReplicaAssignment, TopicZnode, encode_broker
+from odradek.controller.zk.session import SessionExpiredError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.allocate_producer_ids import (
@@ -140,6 +143,22 @@ def test_unclean_election_only_where_allowed(cluster: Harness) -> None:
     cluster.controller.enable_topic_unclean_leader_election("safe")
     cluster.settle()
     assert cluster.leader_isr(tp("safe-0")) == (3, (3,), 3)
+
+
+@pytest.mark.parametrize("replicas", [[2, 3], [3, 2]], ids=["leader", "follower"])
+def test_the_end_of_the_session_aborts_an_event_without_a_traceback(cluster, replicas, monkeypatch, caplog):
+    def submit(requests):
+        raise SessionExpiredError
+
+    cluster.create_topic("t", {0: replicas})
+    answers = []
+    cluster.controller.controlled_shutdown(ControlledShutdownRequest(broker_id=2, broker_epoch=-1), answers.append)
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster.zk.session, "submit", submit)
+        cluster.controller.step()
+    assert [each.error_code for each in answers] == [ErrorCode.STALE_CONTROLLER_EPOCH]
+    assert not cluster.controller.is_active
+    assert not [each for each in caplog.records if each.exc_info]
 
 
 def test_controlled_shutdown(cluster: Harness) -> None:
