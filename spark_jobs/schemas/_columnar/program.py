@@ -123,10 +123,6 @@ class Nodes:
         for column, value in columns.items():
             self.rows[node][column] = min(value, 2**62)
 
-    def items_of(self, node: int) -> int:
-        """The scope of the items of an array or map."""
-        return UNKEPT if self.scopes[node] == UNKEPT else node
-
     def link(self, node: int, children: Sequence[int]) -> None:
         self.set(node, {c.CHILD: children[0] if children else 0})
         for one, following in itertools.pairwise(children):
