@@ -11,6 +11,11 @@ batches: each micro-batch has 100 new JSON orders on four partitions. The CPU ti
 processes, which are sampled because Spark does not collect those that it ends. The numbers in parentheses are our time
 divided by the connector's.
 
+copy: such micro-batches are copied to another topic, on each number of `--partitions`. The memory is that of all Python
+processes at the end of the stream with default options, with each shared page counted once (PSS).
+
+To measure another release of Spark, put its PySpark first on PYTHONPATH.
+
     python -m benchmarks.spark_pipeline [--quick] [--only 'writes|batches plain']
 """
 
@@ -29,7 +34,7 @@ import tempfile
 import threading
 import uuid
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -56,6 +61,7 @@ RECORDS = 100
 SAMPLE_S = 0.01
 BATCH_BYTES = "spark.sql.execution.arrow.maxBytesPerBatch"
 IS_EMPTY, DECODE = "`foreachBatch` with `isEmpty` and `count`", "Decode JSON and write to a topic"
+COPY = "Copy a topic"
 CONNECTOR, DEFAULT, DAEMON, PACKED = "Connector", "Default", "With the daemon", "Packed"
 ORDER = """named_struct(
     'id', id, 'at', {at}, 'customer', concat('customer-', mixed),
@@ -77,10 +83,11 @@ class Access:
 
     spark: dict[str, str]
     client: dict[str, Any]
+    partitions: int = PARTITIONS
 
     def new_topic(self) -> str:
         name = f"bench-{uuid.uuid4().hex[:8]}"
-        ensure_topics(self.spark, {name: PARTITIONS}, {})
+        ensure_topics(self.spark, {name: self.partitions}, {})
         return name
 
 
@@ -115,6 +122,14 @@ class Sampler:
             self._note(pid)
         return sum(self._seen.values()), len(self._seen)
 
+    def python_memory(self) -> int:
+        """Return the proportional set sizes of the JVM's descendants together, in bytes."""
+        total = 0
+        for pid in children(self._jvm):
+            with contextlib.suppress(OSError):
+                total += sum(map(int, re.findall(r"\nPss: +(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())))
+        return total * 1024
+
     def ended(self) -> float:
         """The seconds of the processes that are gone."""
         return sum(cpu for pid, cpu in self._seen.items() if not Path(f"/proc/{pid}").exists())
@@ -133,6 +148,7 @@ class Bench:
     def __init__(self, spark: Any, folder: Path) -> None:
         self._spark, self._folder, self._registry = spark, folder, str(folder / "schemas")
         self.sampler = Sampler(int(spark._jvm.java.lang.ProcessHandle.current().pid()))
+        self._python_memory = 0
 
     def _orders(self, name: str, count: int) -> Any:
         at = f"{orders.FIRST_MS} + id"
@@ -220,13 +236,15 @@ class Bench:
         def batches(count: int) -> tuple[float, int, int]:
             for _ in range(count):
                 for n in range(RECORDS):
-                    producer.produce(topic, serialize(orders.order(n, 1, orders.FIRST_MS)), partition=n % PARTITIONS)
+                    value = serialize(orders.order(n, 1, orders.FIRST_MS))
+                    producer.produce(topic, value, partition=n % access.partitions)
                 assert producer.flush(60) == 0
                 query.processAllAvailable()
             return *self.sampler.total(), sum(each.numInputRows > 0 for each in query.recentProgress)
 
         with self.sampler.running():
             cpu, workers, done = (after - before for before, after in zip(batches(3), batches(count), strict=True))
+        self._python_memory = self.sampler.python_memory()
         query.stop()
         say(f"{job}, {side}: {cpu / done:.2f} s and {workers / done:.1f} new processes for each of {done} batches")
         return cpu / done
@@ -238,6 +256,9 @@ class Bench:
         records = self._spark.readStream.format(format_).options(**options).load()
         if job == IS_EMPTY:
             writer = records.writeStream.foreachBatch(lambda batch, _: batch.isEmpty() or batch.count())
+        elif job == COPY:
+            writer = records.select("key", "value").writeStream.format(format_)
+            writer = writer.options(**access.spark, topic=access.new_topic())
         else:
             if side == CONNECTOR:
                 kind = spark_type(make_decoder("", schema, None).arrow_type)
@@ -253,6 +274,19 @@ class Bench:
         ours = {side: self.batch_cpu(access, job, side, count) for side in (DEFAULT, DAEMON, PACKED)}
         cells = {side: f"{cpu:.2f} s ({cpu / theirs:.1f})" for side, cpu in ours.items()}
         return {"Job": job, "Connection": title, CONNECTOR: f"{theirs:.2f} s", **cells}
+
+    def copy(self, access: Access, count: int) -> Row:
+        theirs = self.batch_cpu(access, COPY, CONNECTOR, count)
+        default, memory = self.batch_cpu(access, COPY, DEFAULT, count), self._python_memory
+        packed = self.batch_cpu(access, COPY, PACKED, count)
+        return {
+            "Spark": self._spark.version,
+            "Partitions": str(access.partitions),
+            CONNECTOR: f"{theirs:.2f} s",
+            DEFAULT: f"{default:.2f} s ({default / theirs:.1f})",
+            PACKED: f"{packed:.2f} s ({packed / theirs:.1f})",
+            "Python's memory": f"{memory / 1e6:.0f} MB",
+        }
 
 
 @contextlib.contextmanager
@@ -276,6 +310,11 @@ def _measure(bench: Bench, folder: Path, options: argparse.Namespace) -> Iterato
     for name in filter(lambda name: is_wanted(f"expressions {name}"), orders.KINDS):
         yield "expressions", bench.expressions(name, options.rows, options.rounds)
     with _broker(folder / "plain", is_secure=False) as access:
+        if is_wanted("copy"):
+            for side in (CONNECTOR, DEFAULT):  # for the JVM's compiler
+                bench.batch_cpu(access, COPY, side, options.batches)
+            for partitions in options.partitions:
+                yield "copy", bench.copy(replace(access, partitions=partitions), options.batches)
         for name in filter(lambda name: is_wanted(f"writes {name}"), orders.KINDS):
             yield "writes", bench.writes(access, name, options.rows, options.rounds)
         for job in (IS_EMPTY, DECODE) if is_wanted("batches plain") else ():
@@ -295,10 +334,11 @@ def main() -> None:
     parser.add_argument("--rows", type=int, default=500_000, help="orders in a write (500000)")
     parser.add_argument("--rounds", type=int, default=3, help="measured runs of each write (3)")
     parser.add_argument("--batches", type=int, default=8, help="measured micro-batches of each stream (8)")
+    parser.add_argument("--partitions", type=int, nargs="+", default=[3, 50], help="of the copied topics (3 50)")
     parser.add_argument("--only", default="", help="what matches, such as 'writes avro' or 'batches secure'")
     options = parser.parse_args()
     if options.quick:
-        options.rows, options.rounds, options.batches = 2_000, 1, 2
+        options.rows, options.rounds, options.batches, options.partitions = 2_000, 1, 2, [3]
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the broker ends too
     jars = os.pathsep.join(str(_module_jar(name)) for name in ("avro", "protobuf"))
     tables: dict[str, list[Row]] = {}

@@ -273,8 +273,9 @@ def _seconds(run: Measured, reference: Measured | None = None) -> str:
 
 def _module_jar(name: str) -> Path:
     """Spark's module for a format, fetched once by Maven."""
-    folder = cache_folder() / f"spark-{name}-{connector.VERSION}"
-    command = ["mvn", "-q", "-B", "-ntp", PLUGIN, f"-Dartifact=org.apache.spark:spark-{name}_2.13:{connector.VERSION}"]
+    version = connector.version()
+    folder = cache_folder() / f"spark-{name}-{version}"
+    command = ["mvn", "-q", "-B", "-ntp", PLUGIN, f"-Dartifact=org.apache.spark:spark-{name}_2.13:{version}"]
 
     def fetch() -> None:
         subprocess.run([*command, f"-DoutputDirectory={folder}"], cwd=folder, check=True, timeout=900)
@@ -286,7 +287,7 @@ def _module_jar(name: str) -> Path:
 def _started(scratch: Path) -> Iterator[tuple[Any, Cluster]]:
     """A session with Delta Lake and Spark's decoding functions, and a broker."""
     os.environ.setdefault("ODRADEK_JAR_DIR", str(cache_folder() / "spark-jars"))
-    jars = [_module_jar("avro"), _module_jar("protobuf"), *map(local_jar, format_jars(DELTA, connector.VERSION))]
+    jars = [_module_jar("avro"), _module_jar("protobuf"), *map(local_jar, format_jars(DELTA, connector.version()))]
     settings = {
         **DELTA_SETTINGS,
         "spark.driver.extraClassPath": os.pathsep.join(map(str, jars)),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib.metadata
 import shutil
 import subprocess
 from pathlib import Path
@@ -11,7 +12,6 @@ from tests.reference.kafka import cache_folder
 from tests.support.fetched import fetched_once
 from tests.support.prerequisites import unavailable
 
-VERSION = "4.2.0"
 FETCH_TIMEOUT_S = 900
 
 
@@ -19,9 +19,14 @@ class ConnectorUnavailableError(Exception):
     """The jars can't be had; the message says why."""
 
 
+def version() -> str:
+    """The connector must be of the same release as the PySpark on the path."""
+    return importlib.metadata.version("pyspark")
+
+
 def jars() -> list[Path]:
     """The jars. Raises ConnectorUnavailableError."""
-    folder = cache_folder() / f"spark-connector-{VERSION}"
+    folder = cache_folder() / f"spark-connector-{version()}"
     return sorted(fetched_once(folder, lambda: _fetch(folder)).glob("*.jar"))
 
 
@@ -30,11 +35,11 @@ def _fetch(folder: Path) -> None:
     if maven is None:
         raise ConnectorUnavailableError("Maven is not installed: apt-get install maven")
     pom = Path(__file__).with_name("pom.xml")
-    command = [maven, "-q", "-B", "-ntp", f"-Dspark.version={VERSION}", "-f", str(pom)]
+    command = [maven, "-q", "-B", "-ntp", f"-Dspark.version={version()}", "-f", str(pom)]
     command += ["dependency:copy-dependencies", f"-DoutputDirectory={folder}"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S, check=False)
     if done.returncode:
-        raise ConnectorUnavailableError(f"Maven could not fetch Spark's connector {VERSION}: {done.stdout[-500:]}")
+        raise ConnectorUnavailableError(f"Maven could not fetch Spark's connector {version()}: {done.stdout[-500:]}")
 
 
 def available() -> list[Path]:
