@@ -190,8 +190,10 @@ class ClusterMetadata:
             try:
                 return committed_offsets(self.client, self._options.group_id, wanted)
             except ApiError as error:
-                if not error.code.retriable or self._clock.monotonic_ms() - started >= timeout_ms:
+                waited_ms = self._clock.monotonic_ms() - started
+                if not error.code.retriable or waited_ms >= timeout_ms:
                     raise
+                self.client.waits.note(f"the offsets of group {self._options.group_id}", error.code.name, waited_ms)
             pause(self._clock, _MOVE_BACKOFF_MS)
 
     def group_commits(self) -> GroupCommits | None:

@@ -114,7 +114,7 @@ class PartitionFetcher:
         elif isinstance(cause, ApiError) and not is_retriable(cause):
             raise ApiError(cause.code, f"the fetch of {self._partition} failed with {cause.code.name}")
         else:
-            raise self._timeout(f"last error: {cause}") from cause
+            raise self._timeout(f"last error: {self._cluster.client.waits.explain(cause)}") from cause
 
     def _out_of_range(self, offset: int) -> int:
         """The offset at which to continue."""

@@ -15,6 +15,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from odradek.network.client._long_waits import LongWaits
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed, RequestTimedOut
 from odradek.network.client.connection_pool import ConnectionPool
@@ -37,7 +38,10 @@ class _Probe:
 class AnyBroker:
     """It is thread-safe, and runs at most one probe for each address."""
 
-    def __init__(self, bootstrap: Sequence[BrokerAddress], pool: ConnectionPool, clock: Clock) -> None:
+    def __init__(
+        self, bootstrap: Sequence[BrokerAddress], pool: ConnectionPool, clock: Clock, waits: LongWaits
+    ) -> None:
+        self._waits = waits
         self._bootstrap = bootstrap
         self._pool = pool
         self._clock = clock
@@ -71,6 +75,8 @@ class AnyBroker:
                         return found
                 if found := self._wait(probes.values(), probes.values(), _ROUND_MS, deadline_ms):
                     return found
+                for probe in probes.values():
+                    self._waits.note(probe.broker, probe.error)
                 if all(each.is_done for each in probes.values()):
                     raise _failure(probes.values())
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.network.client._any_broker import AnyBroker
+from odradek.network.client._long_waits import LongWaits
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, TopicMetadata
 from odradek.network.client.connection import (
     AuthenticationFailed,
@@ -127,6 +128,7 @@ class ClusterClient:
         reconnect_backoff_ms: int = 0,
         reconnect_backoff_max_ms: int = 1_000,
         max_idle_ms: int = 540_000,
+        warn: Callable[[str], None] | None = None,
     ) -> None:
         """`bootstrap` is `host:port,host:port` or a list. `topic_patience_ms` is how long a topic that a broker does
         not know is asked for again, as it may have been made a moment ago. Raises ValueError for an address that is
@@ -138,7 +140,11 @@ class ClusterClient:
 
         An address's connect timeout and reconnect backoff double with each failure, up to their maximums. A connection
         that was idle for `max_idle_ms` (-1: no limit) is replaced, because a firewall may have forgotten it.
+
+        `warn` is told what the client waits for, once a wait has lasted a few seconds.
         """
+        addresses = parse_bootstrap(bootstrap)
+        self.waits = LongWaits(clock, warn, addresses)
         self._api_timeout_ms = api_timeout_ms
         self._reached = reached or threading.Event()
         self._clock = clock
@@ -158,8 +164,9 @@ class ClusterClient:
             reconnect_backoff_ms=reconnect_backoff_ms,
             reconnect_backoff_max_ms=reconnect_backoff_max_ms,
             max_idle_ms=max_idle_ms,
+            waits=self.waits,
         )
-        self._any = AnyBroker(parse_bootstrap(bootstrap), self._pool, clock)
+        self._any = AnyBroker(addresses, self._pool, clock, self.waits)
         self._condition = threading.Condition()
         self._closed = False
         self._brokers: dict[int, BrokerAddress] = {}
@@ -439,20 +446,23 @@ class ClusterClient:
                 passing = (wrong | _REPEAT).intersection(map(ErrorCode.of, set(codes(response))))
                 if not passing:
                     return response
+                refusal: object = f"{address} responds with {min(passing).name}"
             except AuthenticationFailed:
                 raise
             except ConnectionFailed as error:
-                failure = _more_telling(failure, error)
+                failure, refusal = _more_telling(failure, error), None
             except ApiError as error:
                 if not error.code.retriable or error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                     raise  # `topic` has waited for it already
-                failure = error
+                failure = refusal = error
             left = deadline - self._clock.monotonic_ms()
             if left <= 0:
                 if had_time:
                     with self._condition:
                         forget()
                 break
+            if refusal is not None:
+                self.waits.note(f"a broker to serve {type(message).__name__}", refusal, total_ms - left)
             if self._clock.monotonic_ms() >= limit:  # the broker may only be slow
                 attempt_ms = min(attempt_ms * 2, longest_ms)
             self._pause(min(backoff, left))
@@ -468,7 +478,8 @@ class ClusterClient:
             return response
         if isinstance(failure, ApiError):
             raise failure
-        raise ClusterUnavailable(f"no response to {type(message).__name__}: {failure}") from failure
+        reason = self.waits.explain(failure)
+        raise ClusterUnavailable(f"no response to {type(message).__name__}: {reason}") from failure
 
     def _lookup_ms(self, deadline: int) -> int:
         return self.lookup_timeout_ms(deadline - self._clock.monotonic_ms())

@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from odradek.network.client._history import Doubling, History
+from odradek.network.client._long_waits import LongWaits
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.client.connection import (
     AuthenticationFailed,
@@ -73,7 +74,9 @@ class ConnectionPool:
         reconnect_backoff_ms: int = 0,
         reconnect_backoff_max_ms: int = 0,
         max_idle_ms: int = -1,
+        waits: LongWaits | None = None,
     ) -> None:
+        self._waits = waits or LongWaits(clock)
         self._open_connection = partial(
             Connection,
             client_id=client_id,
@@ -112,9 +115,10 @@ class ConnectionPool:
         def end_of_step() -> int:
             return deadline_ms if step_ms is None else min(deadline_ms, self._clock.monotonic_ms() + step_ms)
 
-        with self.borrowed(broker, end_of_step()) as (connection, versions):
+        with self.borrowed(broker, end_of_step()) as (connection, versions), self._waits.on(broker):
             version = choose_version(message.API_KEY, versions, max_version)
             response = connection.call(message, version, self._left(end_of_step()))
+        self._waits.responded(broker)
         with self._condition:
             self._history(broker).responded(self._clock.monotonic_ms())
         return response
@@ -141,11 +145,13 @@ class ConnectionPool:
         Without `negotiate`, the versions are empty unless they are known already. A connection with unanswered
         requests is closed at the end. Raises `ConnectionFailed`, `UnsupportedVersion`.
         """
-        connection = self._take(broker, deadline_ms, negotiate)
+        with self._waits.on(broker):
+            connection = self._take(broker, deadline_ms, negotiate)
         try:
             versions = self._versions.get((broker.host, broker.port))
             if versions is None and negotiate:  # never requested, or forgotten to stay within the bound
-                connection, versions = self._negotiate(broker, connection, deadline_ms)
+                with self._waits.on(broker):
+                    connection, versions = self._negotiate(broker, connection, deadline_ms)
             yield connection, dict(versions or {})
         finally:
             self._give_back(broker, connection)
@@ -249,6 +255,7 @@ class ConnectionPool:
                 f"ApiVersions request to {broker} failed with {ErrorCode.of(response.error_code).name}"
             )
         versions = {each.api_key: (each.min_version, each.max_version) for each in response.api_keys}
+        self._waits.responded(broker)
         with self._condition:
             self._history(broker).responded(self._clock.monotonic_ms())
             self._versions[(broker.host, broker.port)] = versions

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from odradek.client._routing import Channel, Failure, is_retriable, leader_of
+from odradek.client._routing import Channel, Failure, address_of, is_retriable, leader_of, note_wait, receive
 from odradek.client._topics import TOPIC_PATIENCE_MS, described_topics, missing_partitions
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -215,6 +215,8 @@ class Fetcher(Generic[T]):
             elif self._lanes[route].sent_ns < oldest_ns:
                 self._lanes[route].channel.connection.close()  # the pool then distrusts its others to that broker
                 self._disconnect(route, RequestTimedOut(f"broker {route[0]} did not respond in time"))
+            elif self._clock.monotonic_ns() - self._lanes[route].sent_ns > self._settings.wait_ms * 1_000_000:
+                self._client.waits.note(address_of(self._lanes[route].channel.connection))
         if found and not self.needs_leaders:  # the brokers read on while the caller works
             self._send()
         return found
@@ -295,7 +297,7 @@ class Fetcher(Generic[T]):
     def _receive(self, route: tuple[int, int]) -> list[T]:
         lane = self._lanes[route]
         try:
-            response: Any = lane.channel.connection.receive_response(self._request_timeout_ms)
+            response: Any = receive(self._client, lane.channel.connection, self._request_timeout_ms)
             if response.error_code:
                 raise ApiError(ErrorCode.of(response.error_code))
         except (OSError, ApiError) as error:
@@ -357,6 +359,7 @@ class Fetcher(Generic[T]):
             if not is_retriable(failure) or failing_ms >= self._timeout_ms:
                 self._give_up(partition, failure)
                 continue
+            note_wait(self._client, partition.topic, failure, failing_ms)
             self._log(f"the fetch of {partition} failed: {failure}; looking up its leader")
             self._routes.pop(partition, None)
             self._behind.add(partition)

@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from odradek.client._routing import Failure, leader_of
+from odradek.client._routing import Failure, leader_of, note_wait
 from odradek.client._topics import described_topics
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -107,6 +107,7 @@ def find_offsets(
         left = [each for each, failure in result.failures.items() if should_retry(failure, retries, elapsed)]
         if not left:
             break
+        note_wait(client, left[0].topic, result.failures[left[0]], elapsed)
         pause(clock, backoff_ms)
     return result
 

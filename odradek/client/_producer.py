@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.client._outgoing import Batch
-from odradek.client._routing import Channel, Failure, is_retriable, leader_of
+from odradek.client._routing import Channel, Failure, address_of, is_retriable, leader_of, note_wait, receive
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.log.records.batch import increment_sequence
@@ -184,6 +184,8 @@ class Producer:
         while code := ErrorCode.of((response := self._client.call_any(request)).error_code):
             if not code.retriable or self._clock.monotonic_ms() >= deadline:
                 return code
+            left_ms = deadline - self._clock.monotonic_ms()
+            self._client.waits.note("a producer id", code.name, self.settings.max_block_ms - left_ms)
             pause(self._clock, _ID_BACKOFF_MS)
         self._stamps.first = response.producer_id, response.producer_epoch, 0
         return code
@@ -278,13 +280,15 @@ class Producer:
             connection, versions, _ = self._channel(leader)
             for waiting in batches.values():
                 waiting.unanswered += 1
-            connection.send_request(request, choose_version(request.API_KEY, versions), answered=acks != 0)
+            with self._client.waits.on(address_of(connection)):
+                connection.send_request(request, choose_version(request.API_KEY, versions), answered=acks != 0)
         except (OSError, ApiError) as error:
             self._retry(batches, error)
             return
         if acks:
             self._in_flight.append(_Request(leader, connection, batches))
         else:
+            self._client.waits.responded(address_of(connection))  # no response will end the wait
             for partition, waiting in batches.items():
                 self._stored(partition, waiting, -1)
 
@@ -307,7 +311,7 @@ class Producer:
 
     def _receive(self, request: _Request) -> None:
         try:
-            response: Any = request.connection.receive_response(self._client.request_timeout_ms)
+            response: Any = receive(self._client, request.connection, self._client.request_timeout_ms)
         except OSError as error:
             self._retry(request.batches, error)
             return
@@ -366,3 +370,5 @@ class Producer:
             raise self._rejected(partition, failure) if isinstance(failure, ApiError) else failure
         self._log(logging.INFO, f"produce to {partition} failed: {failure}; retrying")
         waiting.failure = failure
+        left_ms = waiting.deadline_ms - self._clock.monotonic_ms()
+        note_wait(self._client, partition.topic, failure, self.settings.delivery_timeout_ms - left_ms)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -35,6 +35,25 @@ def is_retriable(failure: Failure) -> bool:
         return not isinstance(failure, AuthenticationFailed)
     code = failure.code
     return code is ErrorCode.BROKER_NOT_AVAILABLE or (code.retriable and code is not ErrorCode.CORRUPT_MESSAGE)
+
+
+def note_wait(client: ClusterClient, topic: str, failure: Failure, waited_ms: int) -> None:
+    """Report a retry after a broker's error. After a network error, the client has noted the address already."""
+    if isinstance(failure, ApiError):
+        client.waits.note(f"topic {topic}", f"{failure} ({failure.code.name})", waited_ms)
+
+
+def address_of(connection: Connection) -> BrokerAddress:
+    return BrokerAddress(-1, connection.host, connection.port)
+
+
+def receive(client: ClusterClient, connection: Connection, timeout_ms: int) -> Any:
+    """Return the next response on a borrowed connection, and report a long wait. Raises as `receive_response`."""
+    address = address_of(connection)
+    with client.waits.on(address):
+        response = connection.receive_response(timeout_ms)
+    client.waits.responded(address)
+    return response
 
 
 class Channel(NamedTuple):

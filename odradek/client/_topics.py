@@ -72,6 +72,7 @@ def partition_count(client: ClusterClient, clock: Clock, topic: str, timeout_ms:
     while code := ErrorCode.of((found := client.call_any(request).topics[0]).error_code):
         if code not in NOT_YET or clock.monotonic_ms() >= deadline:
             raise ApiError(code, topic)
+        client.waits.note(f"topic {topic}", code.name, clock.monotonic_ms() - deadline + timeout_ms)
         pause(clock, _BACKOFF_MS)
     return len(found.partitions)
 
@@ -107,6 +108,7 @@ def described_topics(
         deadline = deadline or clock.monotonic_ms() + timeout_ms
         if clock.monotonic_ms() >= deadline:
             raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, "the cluster's metadata lists no brokers")
+        client.waits.note("the controller", "no brokers are listed", clock.monotonic_ms() - deadline + timeout_ms)
         pause(clock, _BACKOFF_MS)
     return response.topics
 

@@ -168,6 +168,7 @@ class Transaction:
             if lasting or self._clock.monotonic_ms() >= deadline:
                 cure = "".join(f"; {_CURES[code]}" for code in sorted(lasting) if code in _CURES)
                 raise TransactionError(f"{self.transactional_id}: {type(request).__name__}: {_names(wrong)}{cure}")
+            self._client.waits.note(f"the coordinator of {key}", _names(wrong), self._max_block_ms - left)
             if ErrorCode.NOT_COORDINATOR in wrong:
                 self._client.coordinator(key, kind, refresh=True)
             pause(self._clock, _BACKOFF_MS)

@@ -6,6 +6,7 @@ the connector. Nothing here shows a value of an option, because options are pass
 
 from __future__ import annotations
 
+import logging
 import socket
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -22,6 +23,8 @@ from odradek.timer.clock import SystemClock
 if TYPE_CHECKING:
     from odradek.network.client.connection import SocketWrapper
     from odradek.timer.clock import Clock
+
+logger = logging.getLogger("spark_jobs.connection")
 
 BOOTSTRAP = "kafka.bootstrap.servers"
 CLIENT_ID = "odradek-spark"
@@ -81,6 +84,7 @@ class ClientSettings:
             reconnect_backoff_ms=self.reconnect_backoff_ms,
             reconnect_backoff_max_ms=self.reconnect_backoff_max_ms,
             max_idle_ms=self.max_idle_ms,
+            warn=logger.warning,
         )
 
 

@@ -181,6 +181,8 @@ def last_marker(client: ClusterClient, clock: Clock, options: WriteOptions, grou
         code = min(wrong, key=lambda each: each.retriable)
         if not code.retriable or clock.monotonic_ms() >= deadline:
             raise ApiError(code, f"cannot read the commit markers of group {group}")
+        waited_ms = clock.monotonic_ms() - deadline + options.coordinator_timeout_ms
+        client.waits.note(f"the commit markers of group {group}", code.name, waited_ms)
         pause(clock, _BACKOFF_MS)
     found = [
         Marker(each.offset - 1, topic, **json.loads(each.metadata))

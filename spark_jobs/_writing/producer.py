@@ -75,7 +75,8 @@ class Producer(ClientProducer):
 
     def _expired(self, partition: TopicPartition, failure: Failure) -> Exception:
         limit = f"kafka.delivery.timeout.ms ({self.settings.delivery_timeout_ms} ms)"
-        return ProduceError(f"records for {partition} were not acknowledged within {limit}: {failure}", failure)
+        reason = self._client.waits.explain(failure)
+        return ProduceError(f"records for {partition} were not acknowledged within {limit}: {reason}", failure)
 
 
 class _ContinuingProducer(Producer):

@@ -1,6 +1,8 @@
 """Streams beside those of Spark's connector, on a network that refuses, resets, delays and drops connections."""
 
 import contextlib
+import re
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -11,6 +13,7 @@ from odradek.dev.processes import free_ports
 from tests.spark import connector
 from tests.spark.test_effectively_once import ONCE
 from tests.spark.topics import make_topic, reader
+from tests.spark.unactivated import run_unactivated
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Cluster
 from tests.support.troubled_network import TroubledNetwork
@@ -22,6 +25,20 @@ TIMES = {
     "sink": {"kafka.request.timeout.ms": 3_000, "kafka.delivery.timeout.ms": 40_000},
 }
 SERVERS = "kafka.bootstrap.servers"
+FAILING_QUERIES = """
+from pyspark.sql import SparkSession
+
+spark = SparkSession.builder.master("local[1]").getOrCreate()
+spark.sparkContext.setLogLevel("OFF")
+read = spark.read.format("odradek").load(**options, subscribe=topic)
+stream = spark.readStream.format("odradek").load(**options, subscribe=topic).writeStream.format("noop")
+write = spark.sql("SELECT 'a' AS value").write.format("odradek").options(**options, topic=topic).mode("append")
+for query in (read.collect, lambda: stream.start().awaitTermination(), write.save):
+    try:
+        query()
+    except Exception as error:
+        print("The error has advice:", "advertised.listeners" in str(error), flush=True)
+"""
 
 
 class Scene:
@@ -31,7 +48,8 @@ class Scene:
         self.spark, self.folder, self.stack = spark, folder, stack
         self.cluster = Cluster(["odradek"], folder, f"{zookeeper}/{wire.fresh_name()}")
         (self.broker,), (port,) = self.cluster.brokers, free_ports(1)
-        self.network = stack.enter_context(contextlib.closing(TroubledNetwork(f"{HOST}:{port}")))
+        self.behind_network = f"{HOST}:{port}"
+        self.network = stack.enter_context(contextlib.closing(TroubledNetwork(self.behind_network)))
         self.broker.settings |= {
             "listeners": f"PLAINTEXT://{self.broker.address},FAR://{HOST}:{port}",
             "advertised.listeners": f"PLAINTEXT://{self.broker.address},FAR://{self.network.address}",
@@ -116,3 +134,18 @@ def test_queries_stop_during_an_outage_and_new_ones_do_not_wait(scene):
         for side in TIMES:
             with pytest.raises(AssertionError, match="no response to MetadataRequest"):
                 scene.copy("odradek", side, options)
+
+
+@pytest.mark.timeout(600)
+def test_the_user_sees_an_advertised_address_that_cannot_be_reached(tmp_path, zookeeper):
+    with contextlib.ExitStack() as stack:
+        scene = Scene(None, tmp_path, zookeeper, stack)
+        options = {SERVERS: scene.behind_network, "kafka.delivery.timeout.ms": 9_000}
+        options |= dict.fromkeys(["kafka.request.timeout.ms", "kafka.default.api.timeout.ms"], 3_000)
+        with scene.network.refusing():
+            program = f"options, topic = {options, scene.topic}{FAILING_QUERIES}"
+            shown = run_unactivated(program, tmp_path, PYSPARK_PYTHON=sys.executable)
+    warning = rf"still waiting for {scene.network.address} after \d+ s: .*advertised\.listeners"
+    assert [bool(re.search(warning, each)) for each in shown.split("The error has advice: True")[:-1]] == [True] * 3, (
+        shown
+    )

@@ -10,6 +10,7 @@ import pytest
 
 pytest.importorskip("pyarrow")
 
+from odradek.network.client._long_waits import LongWaits
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, PartitionMetadata, TopicMetadata
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -32,6 +33,8 @@ class Client:
     def __init__(self) -> None:
         self.leaders = {0: 0, 1: 1}
         self.unheard = 0
+        self.said: list[str] = []
+        self.waits = LongWaits(ManualClock(), self.said.append)
         self.asked: list[tuple[int, list[int]]] = []
         self.failures: dict[int, list[ErrorCode | Exception]] = {0: [], 1: []}
 
@@ -150,3 +153,13 @@ def test_the_api_timeout_bounds_the_wait_for_a_leader(client):
     with pytest.raises(ApiError):
         metadata(clock, **{"kafka.default.api.timeout.ms": "700"}).offsets({B: LATEST})
     assert clock.monotonic_ms() == 3 * 700  # the connector's three attempts
+    assert not client.said
+
+
+def test_a_long_wait_for_a_leader_is_reported(client):
+    client.leaders[1] = -1
+    with pytest.raises(ApiError):
+        metadata(PassingClock(), **{"kafka.default.api.timeout.ms": "2000"}).offsets({B: LATEST})
+    assert client.said == [
+        "still waiting for topic t after 4 s: t-1 has no leader at the moment (LEADER_NOT_AVAILABLE)"
+    ]

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from odradek.network.client._long_waits import LongWaits
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, PartitionMetadata, TopicMetadata
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.api import ApiKey
@@ -30,6 +31,7 @@ class Cluster:
 
     def __init__(self, respond, *leaders: BrokerAddress | ErrorCode, log_end: int = 10) -> None:
         self.client, self.clock = self, PassingClock()
+        self.waits = LongWaits(self.clock)
         self.respond, self.leaders, self.log_end = respond, list(leaders), log_end
         self.asked, self.hosts, self.topics = 0, [], {}
 
@@ -64,7 +66,11 @@ class Cluster:
 
         with open(os.devnull) as always_readable:
             connection = SimpleNamespace(
-                fileno=always_readable.fileno, send_request=lambda *_: None, receive_response=receive_response
+                host=host,
+                port=1,
+                fileno=always_readable.fileno,
+                send_request=lambda *_: None,
+                receive_response=receive_response,
             )
             yield connection, {ApiKey.FETCH: (0, 13)}
 

@@ -1,0 +1,120 @@
+"""Tells the user what a client is waiting for, once the wait has lasted a few seconds. It ends no wait."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from odradek.network.client.cluster_metadata import BrokerAddress
+from odradek.timer.worker import Worker
+
+if TYPE_CHECKING:
+    from odradek.timer.clock import Clock
+
+FIRST_MS, REPEAT_MS = 4_000, 30_000
+_TICK_MS = 1_000
+_ABANDONED_MS = 15_000
+"""A wait is forgotten if nobody has continued it for so long."""
+
+Subject = BrokerAddress | str
+
+
+@dataclass(slots=True)
+class _Wait:
+    subject: Subject
+    since_ms: int
+    last_ms: int
+    reason: str = "no response"
+    warned_ms: int | None = None
+    advice: str = ""
+
+
+class LongWaits:
+    """It is thread-safe, and does nothing without `warn`. A thread runs only around calls that may block."""
+
+    def __init__(
+        self, clock: Clock, warn: Callable[[str], None] | None = None, bootstrap: Iterable[BrokerAddress] = ()
+    ) -> None:
+        self._clock = clock
+        self._warn = warn
+        self._bootstrap = set(map(_name, bootstrap))
+        self._lock = threading.RLock()
+        self._waits: dict[str, _Wait] = {}
+        self._blocked: list[Subject] = []
+        self._worker: Worker | None = None
+        self._has_bootstrap_responded = self._has_other_responded = False
+
+    @contextlib.contextmanager
+    def on(self, subject: Subject) -> Iterator[None]:
+        """Wrap one attempt that may block. The wait continues over further attempts, until `responded`."""
+        with self._lock:
+            if self._worker is None and self._warn is not None:
+                self._worker = Worker("long-waits", self._step, self._clock)
+                self._worker.start()
+            self._blocked.append(subject)
+        try:
+            yield
+        except OSError as error:
+            self.note(subject, error)
+            raise
+        finally:
+            with self._lock:
+                self._blocked.remove(subject)
+
+    def note(self, subject: Subject, reason: object = None, waited_ms: int | None = None) -> None:
+        """Begin or continue a wait. A caller that counts `waited_ms` itself need not report the wait's end."""
+        if self._warn is None:
+            return
+        name, now = _name(subject), self._clock.monotonic_ms()
+        with self._lock:
+            self._waits = {key: each for key, each in self._waits.items() if now - each.last_ms < _ABANDONED_MS}
+            wait = self._waits.setdefault(name, _Wait(subject, now, now))
+            wait.last_ms, wait.reason = now, str(reason or wait.reason)
+            waited_ms = now - wait.since_ms if waited_ms is None else waited_ms
+            advice = self._advice_for(subject)
+            is_repeated = wait.warned_ms is not None and now - wait.warned_ms < REPEAT_MS and advice == wait.advice
+            wait.advice = advice
+            if waited_ms < FIRST_MS or is_repeated:
+                return
+            wait.warned_ms = now
+        self._warn(f"still waiting for {name} after {waited_ms // 1000} s: {wait.reason}{advice}")
+
+    def responded(self, subject: Subject) -> None:
+        name = _name(subject)
+        with self._lock:
+            self._waits.pop(name, None)
+            if name in self._bootstrap:
+                self._has_bootstrap_responded = True
+            else:
+                self._has_other_responded = True
+
+    def explain(self, failure: object) -> str:
+        """Return the text of the failure that ends a wait, with any advice that it does not have yet."""
+        with self._lock:
+            advice = next(filter(None, (self._advice_for(each.subject) for each in self._waits.values())), "")
+        return str(failure).removesuffix(advice) + advice
+
+    def _advice_for(self, subject: Subject) -> str:
+        is_advertised = isinstance(subject, BrokerAddress) and _name(subject) not in self._bootstrap
+        if not is_advertised or not self._has_bootstrap_responded or self._has_other_responded:
+            return ""
+        return (
+            f"; only the bootstrap address has responded, so check that {_name(subject)} in the broker's "
+            "advertised.listeners can be reached from this machine"
+        )
+
+    def _step(self) -> int:
+        with self._lock:
+            for subject in self._blocked:
+                self.note(subject)
+            if self._worker is not None and not self._blocked:
+                self._worker.request_stop()
+                self._worker = None
+        return _TICK_MS
+
+
+def _name(subject: Subject) -> str:
+    return subject if isinstance(subject, str) else f"{subject.host}:{subject.port}"
