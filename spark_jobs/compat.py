@@ -55,13 +55,15 @@ def require_pushdown(setting: str) -> None:
         )
 
 
-def register_source(spark: Any, source: type[Any]) -> None:
-    """Register a data source. Spark 4.0 refuses one that it has already found on the path, and then uses that."""
+def register_source(spark: Any, source: type[Any]) -> bool:
+    """Register a data source. Return False if Spark 4.0 keeps one that it has already found on the path."""
     try:
         spark.dataSource.register(source)
     except AnalysisException as error:
         if error.getCondition() != "DATA_SOURCE_ALREADY_EXISTS":
             raise
+        return False
+    return True
 
 
 def _arrow_type(kind: Any) -> Any:

@@ -4,10 +4,11 @@ Set ``spark.python.daemon.module`` to ``odradek.spark_jobs.daemon``. Odradek mus
 """
 
 if __name__ == "__main__":
-    import gc
     import importlib
 
     from pyspark import daemon
+
+    from odradek.spark_jobs._garbage import freeze_imports
 
     for name in ("worker", "sql.worker.plan_data_source_read", "sql.worker.write_into_data_source"):
         importlib.import_module(f"pyspark.{name}")
@@ -15,5 +16,5 @@ if __name__ == "__main__":
     for name in (*reading, "_writing.sink", "schemas.apply"):
         importlib.import_module(f"odradek.spark_jobs.{name}")
     importlib.import_module("pandas")  # Arrow imports it for the first array that is built from Python values
-    gc.freeze()  # a collection in a worker would copy every page
+    freeze_imports()  # a collection in a worker would copy every page
     daemon.manager()

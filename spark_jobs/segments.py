@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from pyspark.sql.types import StructType
 
+from odradek.spark_jobs._garbage import freeze_imports
 from odradek.spark_jobs._reading.pushdown import FilteredReader
 from odradek.spark_jobs._reading.row_filter import RowFilter
 from odradek.spark_jobs._reading.tasks import spark_schema
@@ -88,10 +89,12 @@ class SegmentsDataSource(DataSource):
         return FORMAT
 
     def schema(self) -> StructType:
+        freeze_imports()
         _check_definition(self.options, FORMAT)
         return spark_schema(SegmentOptions.parse(self.options).columns)
 
     def reader(self, schema: StructType) -> DataSourceReader:
+        freeze_imports()
         _check_read(self.options, FORMAT)
         return SegmentsReader(dict(self.options))
 

@@ -1,7 +1,8 @@
 """The ``odradek`` format: Spark's Kafka source and sink as a Python data source, Arrow all the way.
 
 Spark finds it by itself through the top-level module ``pyspark_odradek``, as it finds ``odradek-segments``;
-``register(spark)`` makes both known where Spark does not look, such as in the zip of ``--py-files``.
+``register(spark)`` makes both known where Spark does not look, such as in the zip of ``--py-files``, or in an
+environment that was not activated.
 """
 
 from __future__ import annotations
@@ -54,12 +55,14 @@ class OdradekDataSource(DataSource):
     def reader(self, schema: StructType) -> DataSourceReader:
         from odradek.spark_jobs._reading.batch import OdradekReader
 
+        freeze_imports()
         _check_read(self.options, FORMAT)
         return OdradekReader(dict(self.options))
 
     def streamReader(self, schema: StructType) -> Any:
         from odradek.spark_jobs._reading.stream import OdradekStreamReader
 
+        freeze_imports()
         _check_read(self.options, FORMAT)
         return OdradekStreamReader(dict(self.options))
 
@@ -101,19 +104,23 @@ def _warn_once(warning: str) -> None:
 def register(spark: SparkSession, *, pushdown: bool = False) -> None:
     """Make the formats known to a session in all threads, and let writes without a save mode append.
 
+    On a local master without a configured interpreter, they then run with the driver's Python.
     ``pushdown`` also turns Spark's filter pushdown on, for the reads that set the option ``odradek.single.query``.
     """
+    from odradek.spark_jobs._pyspark.interpreter import replace_found_source, use_drivers_python
     from odradek.spark_jobs._pyspark.save_mode import append_by_default
     from odradek.spark_jobs._pyspark.threads import write_from_any_thread
     from odradek.spark_jobs._pyspark.update_mode import explain_update_mode
     from odradek.spark_jobs.segments import SegmentsDataSource
 
+    use_drivers_python()
     append_by_default(FORMAT)
     explain_update_mode()
     write_from_any_thread()
     with _zip_on_python_path(spark):
-        register_source(spark, OdradekDataSource)
-        register_source(spark, SegmentsDataSource)
+        for source in (OdradekDataSource, SegmentsDataSource):
+            if not register_source(spark, source):
+                replace_found_source(spark, source)
     if pushdown:
         require_pushdown("register(pushdown=True)")
         spark.conf.set(PUSHDOWN, "true")

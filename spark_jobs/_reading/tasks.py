@@ -17,6 +17,7 @@ from pyspark.sql.types import (
     TimestampType,
 )
 
+from odradek.spark_jobs._garbage import freeze_imports
 from odradek.spark_jobs._offsets.planning import Range, split
 from odradek.spark_jobs._reading.packing import packed, unpacked
 from odradek.spark_jobs._settings.contact import Contact
@@ -89,6 +90,7 @@ def read_range(
     """Fetch and decode the ranges of a task, and give the rows that the filter lets pass."""
     parts = [each for each in unpacked(task) if isinstance(each, RangePartition)]
     if not parts:  # Spark makes a task of its own where there is nothing to read
+        freeze_imports()
         return
     # Imported by the tasks that need them: each new Python worker pays for what is imported at its start.
     from odradek.spark_jobs.cluster import _of_task

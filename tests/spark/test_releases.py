@@ -8,10 +8,27 @@ import sys
 import pytest
 
 from tests.spark import releases
+from tests.spark.standalone import SMALL_JVM
 from tests.spark.topics import make_topic
+from tests.spark.unactivated import run_unactivated
 from tests.support.cluster import ROOT
 
 ALL = bool(os.environ.get("ODRADEK_TEST_ALL_SPARKS"))
+UNACTIVATED = """
+import sys
+from pyspark.sql import SparkSession, functions as f
+from odradek.spark_jobs.schemas import from_schema_registry, to_schema_registry
+from odradek.spark_jobs.source import register
+
+spark = SparkSession.builder.master("local[1]").config("spark.driver.extraJavaOptions", {jvm!r}).getOrCreate()
+register(spark)
+cluster = {{"kafka.bootstrap.servers": {bootstrap!r}}}
+rows = to_schema_registry(spark.sql("SELECT 7 AS value"), ".", schema_id=1)
+rows.write.format("odradek").save(**cluster, topic={topic!r})
+typed = from_schema_registry(spark.read.format("odradek").load(**cluster, subscribe={topic!r}), ".", schema_id=1)
+own = f.udf(lambda value: f"{{value}} in {{sys.prefix}}", useArrow=False)
+print(typed.select(own("value")).collect())
+"""
 
 
 @pytest.mark.timeout(1500)  # may download PySpark first
@@ -69,3 +86,13 @@ def test_spark_3_is_told_to_use_the_connector(tmp_path, arguments):
     assert done.returncode == 1
     assert f'this is {releases.UNSUPPORTED}. Use format("kafka")' in done.stderr
     assert arguments[0] == "-c" or "Traceback" not in done.stderr
+
+
+@pytest.mark.timeout(1500)  # may download PySpark first
+@pytest.mark.parametrize("series", list(releases.SUPPORTED) if ALL else ["4.0"])
+def test_only_our_functions_get_the_drivers_python(cluster, tmp_path, series):
+    """As in a clone's directory, Spark's own search finds the formats, with a Python that cannot run them."""
+    (tmp_path / "1.avsc").write_text('"int"')
+    program = UNACTIVATED.format(bootstrap=cluster.bootstrap, topic=make_topic(cluster, 1), jvm=SMALL_JVM)
+    path = releases.environment(releases.SUPPORTED[series])["PYTHONPATH"]
+    assert f"7 in {tmp_path / 'system'}" in run_unactivated(program, tmp_path, PYTHONPATH=path)

@@ -63,9 +63,9 @@ ORDERS = {
         _leader waiting _leader_appender _repair follower log_dirs _health replica_manager become_leader_or_follower
     """,
     "spark_jobs": """
-        _garbage _timestamps locations _options option_table compat _pyspark _loops worker decode encode _settings
-        _offsets _kept_clients cluster fetcher _remote _reading _writing segments source lag lag_metrics package schemas
-        _driver mirror tables jobs history daemon
+        _archives _garbage _timestamps locations _options option_table compat _pyspark _loops worker decode encode
+        _settings _offsets _kept_clients cluster fetcher _remote _reading _writing segments source lag lag_metrics
+        package schemas _driver mirror tables jobs history daemon
     """,
     "odradek.cli": """
         _terminal _connection _services _schemas _replicas _logs _admin _groups _records _remote completion spark main
@@ -95,6 +95,8 @@ PRIVATE = {
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
     # Nor can it activate the session of a writer in another thread.
     *(f"spark_jobs/_pyspark/threads.py: {name}" for name in ("writer._spark", "spark._jvm", "spark._jsparkSession")),
+    # Nor can it choose the interpreter of one function.
+    *(f"spark_jobs/_pyspark/interpreter.py: {name}" for name in ("udf._wrap_function", "spark._jsparkSession")),
     "controller/zk/kazoo_handle.py: client._call",  # kazoo has no public call for a request of one's own
     # Nor does it have hooks in its connection loop.
     "controller/zk/kazoo_connection.py: client._connection",

@@ -1,0 +1,70 @@
+"""Runs Odradek's formats and functions with the driver's Python on a local master.
+
+By default Spark starts the `python3` on the PATH, which lacks Odradek unless its environment was activated. PySpark
+stores an interpreter with each function that it hands to the JVM, so the user's own functions can keep theirs.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import shutil
+import sys
+from typing import Any
+
+from pyspark.sql import udf
+
+_SPARKS_DEFAULT = "python3"
+
+
+@functools.cache
+def use_drivers_python() -> None:
+    """Apply to the classic PySpark sessions of this process. A Spark Connect server chooses its own interpreter."""
+    wrap = udf._wrap_function
+
+    @functools.wraps(wrap)
+    def wrap_with_python(sc: Any, func: Any, *more: Any, **options: Any) -> Any:
+        return wrap(_WithPython(sc) if _is_ours(func) and _has_default_python(sc) else sc, func, *more, **options)
+
+    udf._wrap_function = wrap_with_python
+
+
+def replace_found_source(spark: Any, source: type[Any]) -> None:
+    """Give the driver's Python to a source that Spark has found by itself, and refuses to register again.
+
+    In a clone's directory, even a Python without the dependencies finds the formats. The entry is changed in place,
+    because every session shares it, including the copy in which a stream runs.
+    """
+    from py4j.protocol import Py4JError
+
+    context = vars(spark).get("_sc")  # Spark Connect has none
+    if context is None or not _has_default_python(context):
+        return
+    with contextlib.suppress(Py4JError):  # a vendor's build may keep it elsewhere; the found source then stays
+        found = spark._jsparkSession.sessionState().dataSourceManager().lookupDataSource(source.name())
+        field = found.getClass().getDeclaredField("dataSourceCls")
+        field.setAccessible(True)
+        field.set(found, udf._wrap_function(context, source))
+
+
+def _is_ours(function: Any) -> bool:
+    inner = function.func if isinstance(function, functools.partial) else function
+    return str(getattr(inner, "__module__", "")).startswith("odradek.spark_jobs.")
+
+
+def _has_default_python(context: Any) -> bool:
+    return bool(context.master.partition("[")[0] == "local" and context.pythonExec == _SPARKS_DEFAULT)
+
+
+class _WithPython:
+    """A view of a SparkContext. The context itself stays unchanged, because other threads may be using it."""
+
+    def __init__(self, context: Any) -> None:
+        self._context = context
+        # PySpark overlooks the variable once the context exists, and the property if it was given to the builder.
+        configured = os.environ.get("PYSPARK_PYTHON") or context.getConf().get("spark.pyspark.python")
+        self.pythonExec = configured if configured and shutil.which(configured) else sys.executable
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._context, name)
