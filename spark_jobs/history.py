@@ -10,12 +10,12 @@ import click
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
-from odradek.schemas.registry import open_registry
 from odradek.spark_jobs._driver.batches import with_defaults
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Files
 from odradek.spark_jobs._offsets.position import INITIAL, Position
 from odradek.spark_jobs._offsets.resolve import earliest
+from odradek.spark_jobs._pyspark.interpreter import use_drivers_python
 from odradek.spark_jobs._reading.packing import unpacked
 from odradek.spark_jobs._reading.stream import StreamPlanner
 from odradek.spark_jobs._reading.tasks import tasks
@@ -24,6 +24,7 @@ from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.compat import ReadAllAvailable
 from odradek.spark_jobs.jobs.table import checkpoint_name
 from odradek.spark_jobs.option_table import OptionError
+from odradek.spark_jobs.schemas._outages import open_for_query
 from odradek.spark_jobs.schemas.apply import _is_decimal
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._contract import check_values
@@ -82,8 +83,9 @@ def read_history(
     is_decimal = _is_decimal(json_integers)
     values: Decoding = RawValues() if json_schema is None else JsonValues(json_schema, is_decimal)
     if registry is not None:
-        found = open_registry(registry, user=user, password=password, ca=ca, context=context)
+        found = open_for_query(registry, user=user, password=password, ca=ca, context=context)
         values = RegistryValues(found, message, is_decimal)
+    use_drivers_python()
     try:
         with _configured(spark, {SUBSTITUTION: "false"}):
             files = Files(spark, path.rstrip("/"))

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+from dataclasses import replace
 from typing import Any
 from urllib.parse import urlencode
 
 from odradek.schemas._identity import Guid
+from odradek.schemas._patience import Patience
 from odradek.schemas.errors import RegistryError, UnknownSchemaError
 from odradek.schemas.registry import HttpRegistry, Registry, _known
 
@@ -40,7 +42,8 @@ class _BatchRegistry(HttpRegistry):
         known = [each for each in _known(self.place) if not isinstance(each, Guid)]
         query = urlencode({"fetchMaxId": "true", **({"subject": self.subject} if self.subject else {})})
         with contextlib.suppress(RegistryError):
-            found = self._get(f"schemas/ids/{max(known, default=1)}?{query}").get("maxId")
+            impatient = replace(self, patience=Patience())  # the answer only saves requests
+            found = impatient._get(f"schemas/ids/{max(known, default=1)}?{query}").get("maxId")
             if type(found) is int and found >= max(known, default=1):
                 return found
         return None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import re
 import ssl
 import urllib.parse
@@ -19,6 +20,7 @@ from odradek.network._input_limits import load_json
 from odradek.network.json_text import parse_json
 from odradek.network.text_files import MAX_BYTES, read_text
 from odradek.schemas._identity import MAX_REGISTRY_ID, Guid
+from odradek.schemas._patience import Patience
 from odradek.schemas._subjects import context_of, qualified
 from odradek.schemas.errors import RegistryError as RegistryError
 from odradek.schemas.errors import UnknownSchemaError as UnknownSchemaError
@@ -42,10 +44,6 @@ _GUIDS = "schemas/guids/"
 _MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
 _T = TypeVar("_T")
 _GUID = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
-
-
-class _NoGuidRouteError(Exception):
-    """The lookup of a GUID got a 404 without a registry's error code."""
 
 
 class Schema(NamedTuple):
@@ -84,7 +82,8 @@ class HttpRegistry:
     """A registry at a URL (or several, separated by commas, of which the first that answers is asked).
 
     It travels to the executors with what it needs: the certificate is the text of a PEM file. Schemas never change, so
-    each process remembers what an id stands for, the last `cache_size`. Times are ms; a call is tried four times.
+    each process remembers what an id stands for, the last `cache_size`. Times are ms; a call is tried four times,
+    and for as long as `patience` says.
 
     Ids are unique only within a registry context. They are looked up under `subject`, which is a subject
     (``orders-value``), a subject in a context (``:.eu:orders-value``) or a context alone (``:.eu:``).
@@ -97,6 +96,7 @@ class HttpRegistry:
     timeout_ms: int = 10_000
     cache_size: int = 1000
     subject: str | None = None
+    patience: Patience = field(default_factory=Patience, repr=False, compare=False, kw_only=True)
 
     @property
     def place(self) -> str:
@@ -126,8 +126,8 @@ class HttpRegistry:
 
     def _id(self, number: int) -> dict[str, Any]:
         """Looks under the subject, then in its whole context: a topic may hold records of several subjects."""
-        if isinstance(number, Guid):
-            return self._guid(number)
+        if isinstance(number, Guid):  # they are unique across contexts
+            return self._get(f"{_GUIDS}{number}")
         if number > MAX_REGISTRY_ID:  # a registry cannot parse it, and responds as if the route were missing
             raise UnknownSchemaError(f"the registry has no schema {number}: ids end at {MAX_REGISTRY_ID}")
 
@@ -142,15 +142,6 @@ class HttpRegistry:
             if subject == context_of(subject):
                 raise
         return under(context_of(subject))
-
-    def _guid(self, guid: Guid) -> dict[str, Any]:
-        """GUIDs are unique across contexts. Older registries lack the route, and that is no outage."""
-        try:
-            return self._get(f"{_GUIDS}{guid}")
-        except _NoGuidRouteError:
-            with contextlib.suppress(UnknownSchemaError):
-                self._get(f"schemas/ids/{MAX_REGISTRY_ID}")  # raises RegistryError unless a registry responds
-            raise UnknownSchemaError(f"the registry has no schema {guid}: it does not support GUIDs") from None
 
     def _version(self, subject: str, version: str, query: str = "") -> dict[str, Any]:
         return self._get(f"subjects/{urllib.parse.quote(subject, safe='')}/versions/{version}{query}")
@@ -182,17 +173,33 @@ class HttpRegistry:
         return self._retried(path, self._ask)
 
     def _retried(self, path: str, ask: Callable[[str, str], _T]) -> _T:
-        failure: Exception | None = None
-        for attempt in range(_TRIES):
+        clock, name = SystemClock(), f"the schema registry at {_LOGIN.sub('://', self.url)}"
+        deadline = clock.monotonic_ms() + self.patience.limit_ms()
+        for attempt in itertools.count():
+            failures: list[Exception] = []
             for base in self.url.split(","):
                 try:
-                    return ask(base.strip().rstrip("/"), path)
-                except (OSError, ValueError) as error:
-                    failure = error
-            if attempt + 1 < _TRIES:
-                pause(SystemClock(), _BACKOFF_MS << attempt)
-        shown = _LOGIN.sub("://", self.url)
-        raise RegistryError(f"the request for {path} to the schema registry at {shown} failed: {failure}")
+                    return self._attempt(name, functools.partial(ask, base.strip().rstrip("/"), path))
+                except OSError as error:
+                    failures.append(error)
+            is_untrusted = all(isinstance(each, ssl.SSLCertVerificationError) for each in failures)
+            if attempt + 1 >= _TRIES and (is_untrusted or clock.monotonic_ms() >= deadline):
+                break
+            pause(clock, _BACKOFF_MS << min(attempt, _TRIES - 1))
+        raise RegistryError(f"the request for {path} to {name} failed: {failures[-1]}")
+
+    def _attempt(self, name: str, ask: Callable[[], _T]) -> _T:
+        """Raises OSError for what is worth another try."""
+        with self.patience.attempt(name):
+            try:
+                found = ask()
+            except RegistryError:
+                self.patience.responded(name)
+                raise
+            except ValueError as error:  # such as a proxy's error page
+                raise error if isinstance(error, OSError) else OSError(error) from None
+        self.patience.responded(name)
+        return found
 
     def _send(self, method: str, base: str, path: str, body: bytes | None = None) -> http_client.Answer:
         """Raises OSError and ValueError for what is worth another try."""
@@ -210,14 +217,20 @@ class HttpRegistry:
     def _ask(self, base: str, path: str) -> dict[str, Any]:
         """Raises as `_send`."""
         status, body = self._send("GET", base, path)
-        if status >= 500 or status == 429:
+        if status == 404 and path.startswith(_GUIDS) and _error_code(body) not in _NOT_FOUND:
+            # Older registries lack the route, but a proxy responds like this during an outage, which may just end.
+            with contextlib.suppress(UnknownSchemaError):
+                self._ask(base, f"schemas/ids/{MAX_REGISTRY_ID}")
+            status, body = self._send("GET", base, path)
+        if status >= 500 or status in (408, 429):
             raise OSError(f"HTTP Error {status}")
         if status >= 300:
             said = body[:1000].decode(errors="replace")
             if status == 404 and _error_code(body) in _NOT_FOUND:
                 raise UnknownSchemaError(f"the registry has no {path} (HTTP 404): {said}")
             if status == 404 and path.startswith(_GUIDS):
-                raise _NoGuidRouteError
+                guid = path.removeprefix(_GUIDS)
+                raise UnknownSchemaError(f"the registry has no schema {guid}: it does not support GUIDs")
             if status == 404:
                 raise OSError(f"HTTP 404 without a schema registry error code; check the URL and any proxy: {said}")
             raise RegistryError(f"the registry returned HTTP {status} for {path}: {said}")

@@ -198,7 +198,8 @@ def _values(
     if registry is None and any([message, *client.values()]):
         raise click.UsageError("--message and the --registry-* options need --schema-registry")
     try:
-        from odradek.schemas.registry import RegistryError, open_registry
+        from odradek.schemas.registry import RegistryError
+        from odradek.spark_jobs.schemas._outages import open_for_query
         from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
         from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues
     except ImportError as error:
@@ -211,7 +212,7 @@ def _values(
             login |= {name: login.get(name) or os.environ.get(each) or None for name, each in _LOGIN_VARIABLES.items()}
             login["password"] = os.environ.get(PASSWORD_VARIABLE) if login["user"] else None
             login |= {name: login[name] or each for name, each in defaults.items()}
-            return RegistryValues(open_registry(registry, **login), message, json_integers == "decimal")
+            return RegistryValues(open_for_query(registry, **login), message, json_integers == "decimal")
         return RawValues() if json_schema is None else JsonValues(read_text(json_schema), json_integers == "decimal")
     except (OSError, ValueError, RegistryError, UnsupportedSchemaError) as error:
         option = "--schema-registry" if json_schema is None else f"--json-schema {json_schema}"

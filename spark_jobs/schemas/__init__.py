@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from odradek.spark_jobs.schemas._expressions import decode_column, encode_column
+from odradek.spark_jobs.schemas._outages import OUTAGE_TIMEOUT_MS, open_for_query
 
 if TYPE_CHECKING:
     from pyspark.sql import DataFrame, Observation
@@ -39,6 +40,7 @@ def from_schema_registry(
     password: str | None = None,
     ca: str | None = None,
     timeout_ms: int = 10_000,
+    outage_timeout_ms: int = OUTAGE_TIMEOUT_MS,
     cache_size: int = 1000,
     context: str | None = None,
     json_integers: str = "bigint",
@@ -54,22 +56,27 @@ def from_schema_registry(
     A record that can't be decoded fails the query (``mode="fail"``), is null (``"null"``), or goes as it was to a
     topic (``"dead-letter"``), which ``dead_letter`` names in the sink's options, with the headers error, topic,
     partition and offset, and is left out. What was decoded and what was not is counted under ``metrics``: in the
-    progress of a stream as ``observedMetrics``, of a batch in the Observation that is given. A registry that does not
-    answer fails the query in every mode. If the frame already has the default metrics, as after decoding its key,
-    the name of the result's column is appended: ``from_schema_registry_value``.
+    progress of a stream as ``observedMetrics``, of a batch in the Observation that is given. If the frame already has
+    the default metrics, as after decoding its key, the name of the result's column is appended:
+    ``from_schema_registry_value``.
+
+    A registry that has responded before may be away for ``outage_timeout_ms``. Then the query fails, in every mode.
 
     Raises RegistryError, UnsupportedSchemaError, OptionError and ValueError before anything is read.
     """
     from pyspark.sql import functions as f
 
-    from odradek.schemas.registry import open_registry
     from odradek.spark_jobs._pyspark.threads import write_from_any_thread
     from odradek.spark_jobs.schemas._originals import ORIGINALS, with_originals
     from odradek.spark_jobs.schemas.apply import DEAD_LETTER, Decode, _is_decimal, _reader_schema
 
     options = _letter_options(mode, dead_letter)
-    client: dict[str, Any] = {"ca": ca, "timeout_ms": timeout_ms, "cache_size": cache_size}
-    found = open_registry(registry, user=user, password=password, subject=subject, context=context, **client)
+    client: dict[str, Any] = {
+        "timeout_ms": timeout_ms,
+        "outage_timeout_ms": outage_timeout_ms,
+        "cache_size": cache_size,
+    }
+    found = open_for_query(registry, user=user, password=password, ca=ca, subject=subject, context=context, **client)
     reader = _reader_schema(found, subject, version, schema_id)
     target = into or column
     names = _result_names(frame, column, target)
@@ -111,6 +118,7 @@ def to_schema_registry(
     password: str | None = None,
     ca: str | None = None,
     timeout_ms: int = 10_000,
+    outage_timeout_ms: int = OUTAGE_TIMEOUT_MS,
     cache_size: int = 1000,
     context: str | None = None,
 ) -> DataFrame:
@@ -131,19 +139,23 @@ def to_schema_registry(
     """
     from pyspark.sql.types import BinaryType
 
-    from odradek.schemas.registry import open_registry
     from odradek.spark_jobs._pyspark.threads import write_from_any_thread
     from odradek.spark_jobs._pyspark.update_mode import explain_update_mode
     from odradek.spark_jobs.schemas._encoding.choice import Choice, column_type
-    from odradek.spark_jobs.schemas._encoding.headers import without_schema_header
-    from odradek.spark_jobs.schemas._encoding.work import Encode
+    from odradek.spark_jobs.schemas._encoding.headers import encoded_part, without_schema_header
+    from odradek.spark_jobs.schemas._encoding.work import Encode, warn_of_nulls
 
     options, target = _letter_options(mode, dead_letter), into or column
     choice = Choice(subject, str(version), schema_id, schema, format, register, message)
     names = _result_names(frame, column, target)
-    client: dict[str, Any] = {"ca": ca, "timeout_ms": timeout_ms, "cache_size": cache_size}
-    found = open_registry(registry, user=user, password=password, subject=subject, context=context, **client)
+    client: dict[str, Any] = {
+        "timeout_ms": timeout_ms,
+        "outage_timeout_ms": outage_timeout_ms,
+        "cache_size": cache_size,
+    }
+    found = open_for_query(registry, user=user, password=password, ca=ca, subject=subject, context=context, **client)
     chosen = choice.schema(found, column_type(frame.schema[column].dataType))
+    warn_of_nulls("to_schema_registry", mode, subject, encoded_part(frame.schema, column, target, subject))
     frame = without_schema_header(frame, column, target, subject)
     result, value = _counted(frame, Encode(chosen, message, column, target, mode, options), BinaryType(), metrics)
     explain_update_mode()
@@ -194,9 +206,11 @@ def _converted(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, str, 
     """
     from pyspark.sql.types import StructType
 
+    from odradek.spark_jobs._pyspark.interpreter import use_drivers_python
     from odradek.spark_jobs.compat import _HAS_ARROW_FUNCTIONS
     from odradek.spark_jobs.schemas.apply import ERROR, _nullable
 
+    use_drivers_python()
     if not _HAS_ARROW_FUNCTIONS:
         schema = StructType([*(each for each in frame.schema.fields if each.name != work.into), *work._results(kind)])
         return frame.mapInArrow(work, _nullable(schema)), _named(work.into), ERROR

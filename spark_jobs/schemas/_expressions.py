@@ -28,14 +28,14 @@ def decode_column(
 
     ``mode`` is ``"fail"`` or ``"null"``. ``headers`` is the column of record headers, if one may name the schema.
     The key's header counts if ``is_key``, which is the default if ``data`` is ``"key"`` or the subject ends with
-    ``-key``. ``client`` takes ``user``, ``password``, ``ca``, ``timeout_ms``, ``cache_size`` and ``context``. These
-    and the other arguments, the types and the errors are those of `from_schema_registry`.
+    ``-key``. ``client`` takes ``user``, ``password``, ``ca``, ``timeout_ms``, ``outage_timeout_ms``, ``cache_size``
+    and ``context``. These and the other arguments, the types and the errors are those of `from_schema_registry`.
     """
-    from odradek.schemas.registry import open_registry
+    from odradek.spark_jobs.schemas._outages import open_for_query
     from odradek.spark_jobs.schemas.apply import Decode, _is_decimal, _reader_schema
 
     _check("decode_column", "from_schema_registry", data, mode)
-    found = open_registry(registry, subject=subject, **client)
+    found = open_for_query(registry, subject=subject, **client)
     reader = _reader_schema(found, subject, version, schema_id)
     if is_key is None:
         is_key = (isinstance(data, str) and data == "key") or (subject or "").endswith("-key")
@@ -62,19 +62,23 @@ def encode_column(
 
     An expression does not know its type, so no schema is derived, and a type that cannot fit fails only when the query
     runs. ``mode`` and ``client`` are as in `decode_column`. The other arguments are those of `to_schema_registry`.
+
+    With ``mode="null"``, a value that does not fit becomes a tombstone, which deletes its key in a compacted topic.
     """
     import pyarrow as pa
     from pyspark.sql.types import BinaryType
 
-    from odradek.schemas.registry import open_registry
     from odradek.spark_jobs.schemas._encoding.choice import CheckingEncode, Choice
+    from odradek.spark_jobs.schemas._encoding.work import warn_of_nulls
+    from odradek.spark_jobs.schemas._outages import open_for_query
 
     _check("encode_column", "to_schema_registry", data, mode)
     if register and schema is None:
         raise ValueError("encode_column cannot derive a schema; pass its text as schema=, or use to_schema_registry")
     choice = Choice(subject, str(version), schema_id, schema, format, register, message)
-    chosen = choice.schema(open_registry(registry, subject=subject, **client), pa.null())
+    chosen = choice.schema(open_for_query(registry, subject=subject, **client), pa.null())
     name = "key" if (subject or "").endswith("-key") else "value"
+    warn_of_nulls("encode_column", mode, subject, name)
     return _expression(CheckingEncode(chosen, message, name, name, mode, None), BinaryType(), {name: data})
 
 
@@ -93,8 +97,10 @@ def _check(name: str, for_frames: str, data: object, mode: str) -> None:
 
 
 def _expression(work: _ColumnWork, kind: Any, inputs: dict[str, Column | str]) -> Column:
+    from odradek.spark_jobs._pyspark.interpreter import use_drivers_python
     from odradek.spark_jobs._pyspark.threads import write_from_any_thread
 
+    use_drivers_python()
     write_from_any_thread()
     result: Column = work._function(list(inputs), kind)(*inputs.values())
     return result[work.into].alias(work.into)

@@ -240,7 +240,7 @@ class Decode(_ColumnWork):
         return _in_order(parts, len(column), decoder.arrow_type), errors
 
     def _writer(self, registry: Registry, number: int) -> Schema:
-        writer = registry.by_id(number)
+        writer = self.reader if number == self.reader.id else registry.by_id(number)
         if writer.kind != self.reader.kind:
             raise UnsupportedSchemaError(
                 f"schema {number} is {writer.kind}, but the reader schema is {self.reader.kind}"

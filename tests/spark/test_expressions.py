@@ -82,3 +82,14 @@ def test_what_only_the_frame_calls_can_do_is_refused(spark, small):
         encode("value", register=True)
     with pytest.raises(TypeError, match="from_schema_registry takes a DataFrame"):
         decode(spark.range(1))
+
+
+def test_the_null_mode_warns_once_of_tombstones(spark, shared_registry, caplog):
+    where = {"registry": shared_registry.url, "subject": "warned-value", "schema": SMALL, "register": True}
+    rows = spark.sql("SELECT struct(1 AS n) AS value")
+    for mode, calls in (("fail", []), *[("null", ["encode_column", "to_schema_registry"])] * 2):
+        encode_column("value", **where, mode=mode)
+        to_schema_registry(rows, **where, mode=mode)
+        assert [each.split()[0] for each in caplog.messages if "tombstone, which deletes its key" in each] == calls
+    encode_column("key", **where | {"subject": "warned-key"}, mode="null")
+    assert "rejects a record without a key" in caplog.messages[-1]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import logging
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
@@ -21,6 +22,8 @@ from odradek.spark_jobs.schemas._encoding.avro import avro_writer
 from odradek.spark_jobs.schemas._encoding.json_text import as_json, json_writer
 from odradek.spark_jobs.schemas._encoding.protobuf import protobuf_writer
 from odradek.spark_jobs.schemas.apply import _WHERE, DEAD_LETTER, NULL, _ColumnWork, _letters
+
+logger = logging.getLogger("spark_jobs.schemas")
 
 
 @functools.lru_cache(maxsize=32)
@@ -49,6 +52,23 @@ def encode(schema: Schema, column: pa.Array, message: str | None = None) -> tupl
     valid[list(values.faults)] = False
     errors = {row: str(RecordError(f"schema {schema.id}: {reason}")) for row, reason in values.faults.items()}
     return (found if valid.all() else pc.if_else(valid, found, None)).cast(pa.binary()), errors
+
+
+@functools.lru_cache(maxsize=256)
+def warn_of_nulls(call: str, mode: str, subject: str | None, part: str | None) -> None:
+    """The cache makes it warn once, although a ``foreachBatch`` function repeats the call for every batch."""
+    if mode != NULL:
+        return
+    if part == "key":
+        result = "a key that does not fit %s into null, and a compacted topic rejects a record without a key"
+    else:
+        result = "a value that does not fit %s into a tombstone, which deletes its key in a compacted topic"
+    logger.warning(
+        '%s with mode="null" turns %s. Filter out such rows before writing, or use to_schema_registry with '
+        'mode="dead-letter"',
+        call,
+        result % (subject or "the schema"),
+    )
 
 
 @dataclass

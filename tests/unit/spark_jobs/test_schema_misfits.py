@@ -189,7 +189,7 @@ def test_many_unknown_ids_need_few_requests(monkeypatch):
     monkeypatch.setattr(HttpRegistry, "_get", get)
     work = Decode(HttpRegistry("http://unknown-ids.invalid"), schema, None, "value", "value", NULL, None)
     found, errors = work.decode(work._decoder(), pa.array([frame_head(n) + b"\2" for n in range(1, 2001)]))
-    assert (len(errors), found[49].as_py(), len(paths)) == (1998, {"x": 1}, 51)
+    assert (len(errors), found[49].as_py(), len(paths)) == (1998, {"x": 1}, 50)
 
 
 def test_unknown_ids_fail_only_their_records_if_the_highest_id_is_denied(monkeypatch):

@@ -15,6 +15,8 @@ from typing import Any
 
 import pytest
 
+from odradek.network.client import _long_waits
+from odradek.schemas._identity import Guid
 from odradek.schemas.registry import (
     AVRO,
     PROTOBUF,
@@ -24,9 +26,12 @@ from odradek.schemas.registry import (
     UnknownSchemaError,
     open_registry,
 )
+from odradek.spark_jobs._settings import contact
 from odradek.spark_jobs.schemas import registry as registry_module
+from odradek.spark_jobs.schemas._outages import open_for_query
 from tests.support.certificates import Authority
 
+HOUR_MS = 3_600_000
 LOGIN = "Basic " + base64.b64encode(b"me:secret").decode()
 
 
@@ -37,6 +42,7 @@ class Answers:
         self.by_path: dict[str, Any] = {}
         self.asked: Counter[str] = Counter()
         self.failures = 0
+        self.failure_status = 500
         self.login: str | None = None
         self.not_found = b'{"error_code": 40403, "message": "Schema not found"}'
         self.redirects: dict[str, str] = {}
@@ -55,13 +61,13 @@ def server(answers: Answers, monkeypatch: pytest.MonkeyPatch) -> Iterator[Thread
             answers.asked[self.path] += 1
             found = answers.by_path.get(self.path)
             status = 404 if found is None else 200
-            if answers.failures:
+            if is_failure := answers.failures:
                 answers.failures -= 1
-                status = 500
+                status = answers.failure_status
             if answers.login not in (None, self.headers["Authorization"]):
                 status = 401
             body = json.dumps(found if status == 200 else {"error_code": status}).encode()
-            if status == 404:
+            if status == 404 and not is_failure:
                 body = answers.not_found
             answers.logins[self.path] = self.headers["Authorization"]
             self.send_response(307 if self.path in answers.redirects else status)
@@ -76,6 +82,7 @@ def server(answers: Answers, monkeypatch: pytest.MonkeyPatch) -> Iterator[Thread
 
     monkeypatch.setattr(registry_module, "_BACKOFF_MS", 1)
     registry_module._known.cache_clear()  # a port may be used again
+    monkeypatch.setattr(contact, "_reached", set())
     made = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     thread = threading.Thread(target=made.serve_forever, args=(0.01,), daemon=True)
     thread.start()
@@ -106,6 +113,9 @@ def test_login_and_tls(answers: Answers, server: ThreadingHTTPServer, tmp_path: 
         open_registry(f"{url(server, 'https')}/", user="me", password="wrong", ca=trusted).by_id(1)
     with pytest.raises(RegistryError, match="CERTIFICATE_VERIFY_FAILED"):
         HttpRegistry(url(server, "https") + "/untrusted", "me", "secret").by_id(1)
+    open_for_query(url(server, "https"), user="me", password="secret", ca=trusted, subject="a").by_id(1)
+    with pytest.raises(RegistryError, match="CERTIFICATE_VERIFY_FAILED"):
+        open_for_query(url(server, "https"), outage_timeout_ms=HOUR_MS).by_id(2)
     with pytest.raises(RegistryError, match="No such file"):
         open_registry("https://h", ca=str(tmp_path / "not there"))
 
@@ -272,3 +282,44 @@ def test_the_password_does_not_follow_a_redirect_to_another_origin(
         assert HttpRegistry(url(server), "me", "secret").by_id(1).text == "x"
         thread.join(10)
     assert answers.logins == {"/schemas/ids/1": LOGIN, "/moved": LOGIN, "/elsewhere": None}
+
+
+def in_a_new_worker(answers, server, **options):
+    """Return a client that has reached the registry on the driver."""
+    answers.by_path["/schemas/ids/1"] = {"schema": '"int"'}
+    (client := open_for_query(url(server), **options)).by_id(1)
+    sent = pickle.dumps(client)
+    contact._reached.clear()
+    return pickle.loads(sent)
+
+
+@pytest.mark.parametrize("status", [404, 408, 429, 503])
+@pytest.mark.parametrize("failures", [1, 2, 11, 12])
+def test_an_outage_never_makes_a_schema_unknown(answers, server, status, failures):
+    client, guid = in_a_new_worker(answers, server), Guid.of(bytes(16))
+    for number, path in ((2, "ids/2"), (guid, f"guids/{guid}")):
+        answers.by_path[f"/schemas/{path}"] = {"schema": '"long"'}
+        answers.failures, answers.failure_status = failures, status
+        assert client.by_id(number).text == '"long"'
+
+
+def test_the_wait_for_a_registry_is_reported_and_ends(answers, server, monkeypatch, caplog):
+    monkeypatch.setattr(_long_waits, "FIRST_MS", 0)
+    client = in_a_new_worker(answers, server, outage_timeout_ms=200)
+    answers.failures = -1
+    with pytest.raises(RegistryError, match="failed: HTTP Error 500") as raised:
+        client.by_id(2)
+    assert not isinstance(raised.value, UnknownSchemaError)
+    assert f"still waiting for the schema registry at {url(server)}" in caplog.text
+
+
+def test_a_wrong_address_or_login_is_not_waited_for(answers, server):
+    answers.failures = 4
+    with pytest.raises(RegistryError, match="HTTP Error 500"):
+        open_for_query(url(server)).by_id(1)
+    client, answers.login = in_a_new_worker(answers, server), LOGIN
+    with pytest.raises(RegistryError, match="HTTP 401"):
+        client.by_id(2)
+    assert answers.asked["/schemas/ids/2"] == 1
+    with pytest.raises(ValueError, match="outage_timeout_ms is '60s'"):
+        open_for_query(url(server), outage_timeout_ms="60s")

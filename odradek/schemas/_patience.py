@@ -1,0 +1,18 @@
+"""How a registry's client behaves during an outage."""
+
+import contextlib
+
+
+class Patience:
+    """This default suits a command: it adds nothing to the first few attempts, and reports nothing."""
+
+    def limit_ms(self) -> int:
+        """Return for how long a request that fails is repeated."""
+        return 0
+
+    def attempt(self, name: str) -> contextlib.AbstractContextManager[None]:
+        """Wrap one attempt. `name` describes the registry without its credentials."""
+        return contextlib.nullcontext()
+
+    def responded(self, name: str) -> None:
+        """Note a response, which may be a refusal."""

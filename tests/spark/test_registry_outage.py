@@ -1,0 +1,66 @@
+"""Typed streams whose registry is killed and started again."""
+
+import contextlib
+import sys
+import time
+
+import pyarrow as pa
+import pytest
+
+from odradek import Cluster
+from odradek.dev.processes import free_ports
+from odradek.schemas.framing import frame_head
+from odradek.spark_jobs.schemas import from_schema_registry, to_schema_registry
+from tests.support.registry import avro, running_registry
+
+
+def replace_workers(spark):
+    """Spark ends a worker whose task stops early. Its successor has no cached schemas."""
+
+    def is_old(batches):
+        for batch in batches:
+            yield pa.record_batch({"old": ["odradek.schemas.registry" in sys.modules] * len(batch)})
+
+    endless = spark.range(0, 10**12, 1, 1).mapInArrow(is_old, "old boolean")
+    while any(endless.first().old for _ in range(3)):
+        pass
+
+
+@pytest.mark.timeout(600)
+def test_streams_outlive_a_restart(spark, tmp_path):
+    with contextlib.ExitStack() as stack:
+        cluster = stack.enter_context(Cluster())
+        registry = stack.enter_context(running_registry(cluster.bootstrap_servers, tmp_path, port=free_ports(1)[0]))
+        older, reader = (registry.register("t-value", avro("R", *fields)) for fields in ("n", "nm"))
+        where, found = {"registry": registry.url, "subject": "t-value"}, {"in tasks": [], "on the driver": []}
+        cluster.create_topic("t", partitions=1)
+        options = {"kafka.bootstrap.servers": cluster.bootstrap_servers, "startingOffsets": "earliest"}
+        records = spark.readStream.format("odradek").load(**options, subscribe="t")
+
+        def start(frame, name, convert=lambda batch: batch):
+            def keep(batch, _):
+                found[name] += [row.n for row in convert(batch).select("value.n").collect()]
+
+            query = frame.writeStream.foreachBatch(keep).trigger(processingTime="0.5 seconds").start()
+            stack.callback(query.stop)
+            query.processAllAvailable()
+            return query
+
+        def there_and_back(batch):
+            return from_schema_registry(to_schema_registry(from_schema_registry(batch, **where), **where), **where)
+
+        cluster.produce("t", frame_head(reader) + b"\2\0")
+        in_tasks = start(from_schema_registry(records, **where, mode="null"), "in tasks")
+        on_driver = start(records, "on the driver", there_and_back)
+        replace_workers(spark)
+        registry.kill()
+        cluster.produce("t", frame_head(reader) + b"\4\0")
+        in_tasks.processAllAvailable()
+        assert found["in tasks"] == [1, 2]
+
+        cluster.produce("t", frame_head(older) + b"\6")
+        time.sleep(25)
+        registry.start()
+        for query in (in_tasks, on_driver):
+            query.processAllAvailable()
+    assert list(found.values()) == [[1, 2, 3]] * 2
