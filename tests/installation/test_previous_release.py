@@ -183,7 +183,8 @@ def test_the_pytest_examples(release, upgraded, tmp_path):
 def test_the_spark_examples(release, upgraded, tmp_path):
     [program] = examples(release / "docs" / "start" / "spark.md")
     [overview] = [page for name in ("spark.md", "spark/README.md") for page in (release / "docs").glob(name)]
-    [register] = [each for each in examples(overview) if "import register" in each]
+    register = "".join(each for each in examples(overview) if "import register" in each and "builder" not in each)
+    assert "register(spark)" in program + register
     with Cluster(data_dir=tmp_path / "data") as cluster:
         upgraded.run("sh", "-c", f"seq 1 1000 | odradek produce clicks -b {cluster.bootstrap_servers}")
         program = f"{program}{register}print(clicks.count())".replace(ADDRESS, cluster.bootstrap_servers)

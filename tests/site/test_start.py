@@ -13,6 +13,7 @@ import pytest
 from odradek import Cluster
 from odradek.dev.processes import ManagedProcess, free_ports
 from tests.cluster.test_pytest_plugin import run_pytest
+from tests.spark.unactivated import run_unactivated
 from tests.support.cluster import ROOT, python_environment
 from tests.support.polling import eventually
 
@@ -27,7 +28,7 @@ def blocks(page: str, language: str) -> list[str]:
 
 def run(words: list[str], directory: Path, shell_line: str = "", **variables: str) -> str:
     """What a program prints, or a line of a shell in which `odradek` is ours."""
-    environment = {**os.environ, **python_environment(), "PYSPARK_PYTHON": sys.executable, **variables}
+    environment = {**os.environ, **python_environment(), **variables}
     tool = f'odradek() {{ "{sys.executable}" -m odradek "$@"; }}; '
     done = subprocess.run(
         ["bash", "-e", "-o", "pipefail", "-c", tool + shell_line] if shell_line else words,
@@ -111,8 +112,7 @@ def test_spark(tmp_path: Path) -> None:
         variables = {"ODRADEK_BOOTSTRAP_SERVERS": cluster.bootstrap_servers}
         for line in commands.splitlines():
             run([], tmp_path, line, **variables)
-        (tmp_path / "count.py").write_text(program.replace(ADDRESS, cluster.bootstrap_servers))
-        shown = run([sys.executable, "count.py"], tmp_path)
+        shown = run_unactivated(program.replace(ADDRESS, cluster.bootstrap_servers), tmp_path)
         counts = list(map(int, re.findall(r"^\|\s*\d+\|\s*(\d+)\|", shown, re.MULTILINE)))
         assert (len(counts), sum(counts)) == (3, 1000), shown
 
@@ -123,7 +123,7 @@ def test_the_readme_reads_a_greeting_with_spark(tmp_path):
     with Cluster(brokers=3, data_dir=tmp_path / "data") as cluster:
         run([], tmp_path, "\n".join(commands).replace(ADDRESS, cluster.bootstrap_servers))
         program = program.replace(ADDRESS, cluster.bootstrap_servers)
-        assert "|hello|" in run([sys.executable, "-c", program], tmp_path, SPARK_LOCAL_IP="127.0.0.1")
+        assert "|hello|" in run_unactivated(program, tmp_path)
 
 
 def test_the_work_queue(tmp_path):
