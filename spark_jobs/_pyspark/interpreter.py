@@ -25,7 +25,8 @@ def use_drivers_python() -> None:
 
     @functools.wraps(wrap)
     def wrap_with_python(sc: Any, func: Any, *more: Any, **options: Any) -> Any:
-        return wrap(_WithPython(sc) if _is_ours(func) and _has_default_python(sc) else sc, func, *more, **options)
+        context: Any = _WithPython(sc) if _is_ours(func) and _has_default_python(sc) else sc
+        return wrap(context, func, *more, **options)
 
     udf._wrap_function = wrap_with_python
 

@@ -1,11 +1,13 @@
 """Typed streams whose registry is killed and started again."""
 
 import contextlib
+import os
 import sys
 import time
 
 import pyarrow as pa
 import pytest
+from pyspark.errors import PythonException
 
 from odradek import Cluster
 from odradek.dev.processes import free_ports
@@ -15,15 +17,20 @@ from tests.support.registry import avro, running_registry
 
 
 def replace_workers(spark):
-    """Spark ends a worker whose task stops early. Its successor has no cached schemas."""
+    """Spark gives tasks to its idle workers in turn, and replaces one whose task fails."""
 
-    def is_old(batches):
-        for batch in batches:
-            yield pa.record_batch({"old": ["odradek.schemas.registry" in sys.modules] * len(batch)})
+    def fail_if_used(batches):
+        if "odradek.schemas.registry" in sys.modules:
+            raise RuntimeError("this worker may have cached schemas")
+        return (pa.record_batch({"pid": [os.getpid()]}) for _ in batches)
 
-    endless = spark.range(0, 10**12, 1, 1).mapInArrow(is_old, "old boolean")
-    while any(endless.first().old for _ in range(3)):
-        pass
+    fresh = []
+    for _ in range(50):
+        with contextlib.suppress(PythonException):
+            fresh += spark.range(0, 1, 1, 1).mapInArrow(fail_if_used, "pid long").collect()
+        if len(set(fresh)) < len(fresh):
+            return
+    pytest.fail("Spark did not replace its workers")
 
 
 @pytest.mark.timeout(600)
