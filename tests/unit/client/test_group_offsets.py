@@ -10,6 +10,7 @@ import pytest
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import LATEST, Target, list_offsets, parse_target
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client._long_waits import LongWaits
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.list_offsets import (
@@ -18,6 +19,7 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsResponse,
     ListOffsetsTopicResponse,
 )
+from odradek.timer.clock import ManualClock
 from tests.unit.spark_jobs.made_up import PassingClock
 
 
@@ -58,6 +60,8 @@ def test_targets_that_are_refused(choice: dict[str, object]) -> None:
 
 class MovingLeaders:
     """Answers as brokers do whose leadership moves when a call has failed. `leaders` is what each round finds."""
+
+    waits = LongWaits(ManualClock())
 
     def __init__(self, leaders: list[dict[int, int]], dead: set[int]) -> None:
         self.leaders, self.dead = leaders, dead
