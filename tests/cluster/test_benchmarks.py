@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterator
 
 import pytest
 
 from benchmarks import batches, client_load, connections, group_load, raw_topic, small_requests
 from benchmarks.closed_loop import write
+from benchmarks.ordinary._command import main as ordinary
 from benchmarks.raw_clients import CLASSIC, MODERN, Versions
 from benchmarks.raw_comparison import Workload
 from benchmarks.rounds import Workloads
@@ -111,3 +113,20 @@ def test_files_are_found_that_the_system_is_to_forget(target: OdradekTarget) -> 
         client_load.forget_files(target.directory, "forgotten")
     finally:
         target.delete_topic("forgotten")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "rows", "figure"),
+    [
+        (["--parts", "loads,tls,distance", "--only", "flush"], 6, "delivered %"),
+        (["--parts", "partitions", "--only", "12"], 1, "delivered %"),
+        (["--parts", "commits"], 2, "a second"),
+        (["--parts", "duplicates", "--only", "rolling"], 1, "acknowledged"),
+    ],
+)
+def test_ordinary_loads_give_figures(tmp_path, arguments, rows, figure):
+    file = tmp_path / "rows.json"
+    ordinary(["--sides", "odradek", "--seconds", "1", "--save", str(file), *arguments])
+    found = [row["odradek"][figure] for part in json.loads(file.read_text()).values() for row in part.values()]
+    assert len(found) == rows
+    assert min(found) > 0

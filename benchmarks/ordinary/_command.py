@@ -1,0 +1,102 @@
+"""Ordinary clients with their default settings at a fixed rate, beside Apache Kafka 3.9.1.
+
+    python -m benchmarks.ordinary [--quick] [--sides kafka,odradek] [--parts loads,rate] [--save FILE]
+
+A producer sends keyed JSON of about 230 bytes to 24 partitions with three replicas on three brokers. Each record is
+timed from when it was due until a consumer of the same library has it. One side runs at a time. The parts are:
+
+    loads       five loads with each client; "100 records and a flush" is due five times a second
+    tls         the same with librdkafka over TLS and SCRAM
+    distance    the same with librdkafka, and with 2 ms added to each round trip between the brokers
+    rate        the highest rate that librdkafka sustains with a p99 under 250 ms
+    commits     asynchronous commits of single records, on three brokers and on one
+    partitions  100 records a second on one broker, with two librdkafka consumers that each read all partitions
+    duplicates  the records that librdkafka stores twice or loses in three faults
+
+CPU time is a share of one core. Other work is a share of the machine, and above 5% it invalidates a timed row. A note
+says when a client may be the limit: the producer sent a tenth of its records 100 ms late, or it or the consumer took
+60% of a core. A record that takes until 3 s after its window counts as not delivered.
+"""
+
+from __future__ import annotations
+
+import argparse
+import tempfile
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+from benchmarks.matrix._clusters import Variant
+from benchmarks.ordinary._parts import STAGES, Plan, Stage, warm
+from benchmarks.ordinary._results import Results
+from benchmarks.ordinary._sides import running, variant_named
+from benchmarks.ordinary._window import LIBRARIES, Clients, Timing
+
+_PARTS = list(dict.fromkeys(name for stage in STAGES for name in stage.parts))
+
+
+def _some_of(known: Sequence[str]) -> Callable[[str], list[str]]:
+    def parse(text: str) -> list[str]:
+        if not set(names := text.split(",")) <= set(known):
+            raise argparse.ArgumentTypeError(f"choose from {','.join(known)}")
+        return names
+
+    return parse
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    add = parser.add_argument
+    add("--sides", default="kafka,odradek", help="comma-separated: kafka, odradek, depth-N (this tree), or a commit")
+    add("--parts", type=_some_of(_PARTS), default=_PARTS[:-1], help="comma-separated (all but duplicates)")
+    add("--clients", type=_some_of(LIBRARIES), default=LIBRARIES, help=f"of the loads ({','.join(LIBRARIES)})")
+    add("--only", default="", help="only rows whose name contains this text")
+    add("--seconds", type=float, default=4, help="of a window (4)")
+    add("--sustain", type=float, default=30, help="seconds for which the highest rate must hold (30)")
+    add("--warm-up", type=float, default=150, help="seconds for three JVMs; one gets a third (150)")
+    add("--fault-rate", type=int, default=300, help="records a second while duplicates are counted (300)")
+    add("--quick", action="store_true", help="tiny windows and no warm-up, which only show that it runs")
+    add("--save", type=Path, help="a JSON file that gets each row at once, and keeps its other rows")
+    return parser
+
+
+def _run(variant: Variant, stage: Stage, parts: Sequence[str], plan: Plan, results: Results) -> None:
+    with results.guarded(f"{variant.name}, {', '.join(parts)}"), running(variant, stage.brokers) as side:
+        if stage.is_timed:
+            warm(side, plan)
+        for part in parts:
+            with results.guarded(f"{side.name}, {part}"):
+                for row, work in stage.parts[part](side, plan):
+                    results.measure(part, row, side.name, work)
+
+
+def main(arguments: Sequence[str] | None = None) -> None:
+    """Run it from the command line. The exit code is 1 if a row has failed."""
+    parser = _parser()
+    options = parser.parse_args(arguments)
+    if min(options.seconds, options.sustain, options.fault_rate) <= 0:
+        parser.error("--seconds, --sustain and --fault-rate must be positive")
+    with tempfile.TemporaryDirectory(prefix="ordinary-") as directory, closing(Clients(Path(directory))) as clients:
+        try:
+            variants = [variant_named(name, Path(directory)) for name in options.sides.split(",")]
+        except ValueError as error:
+            parser.error(str(error))
+        try:
+            results = Results(options.save, options.only)
+        except (OSError, ValueError) as error:
+            parser.error(f"cannot use {options.save}: {error}")
+        plan = Plan(
+            clients, options.clients, Timing(options.seconds), options.sustain, options.warm_up, options.fault_rate
+        )
+        if options.quick:
+            plan = replace(plan, timing=Timing(0.3, 0.1, 1), sustain_s=1, warm_up_s=0)
+        try:
+            for stage in STAGES:
+                if parts := [name for name in stage.parts if name in options.parts]:
+                    for variant in variants:
+                        _run(variant, stage, parts, plan, results)
+        finally:
+            print("\n".join(results.markdown()))
+    if results.failures:
+        raise SystemExit(1)

@@ -1,0 +1,143 @@
+"""The sides of the comparison, and a cluster of one."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+
+from benchmarks.clusters import comparable_cluster
+from benchmarks.matrix._clusters import KAFKA, ODRADEK, SETTINGS, Target, Variant
+from benchmarks.ordinary._relay import Relay
+from benchmarks.raw_topic import Brokers
+from benchmarks.rounds import log
+from benchmarks.security import MECHANISM, PASSWORD, USER
+from benchmarks.targets import CLOCK, HOST, ROOT, start_zookeeper
+from hatch_build import MODULE, SOURCE, compile_walk
+from odradek.client.users import new_password
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
+from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from tests.support.certificates import Authority, of_listener, server_settings
+from tests.support.cluster import Cluster
+from tests.support.configs import BROKER
+from tests.support.releases import run_from, source_of
+from tests.support.sasl import jaas
+
+PARTITIONS = 24
+_SETTINGS = {
+    **SETTINGS,
+    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,BROKERS:PLAINTEXT",
+    "inter.broker.listener.name": "BROKERS",
+    "sasl.enabled.mechanisms": MECHANISM,
+    f"listener.name.sasl_ssl.{MECHANISM.lower()}.sasl.jaas.config": jaas(MECHANISM),
+}
+
+
+def variant_named(name: str, directory: Path) -> Variant:
+    """A commit is extracted below `directory`, and its C module is compiled. Raises ValueError."""
+    if known := {"kafka": KAFKA, "odradek": ODRADEK}.get(name):
+        return known
+    if depth := re.fullmatch(r"depth-(\d+)", name):
+        return Variant(name, settings={"odradek.max.in.flight.writes.per.connection": depth[1]})
+    lookup = ["git", "rev-parse", "--verify", f"{name}^{{commit}}"]
+    if subprocess.run(lookup, cwd=ROOT, capture_output=True, check=False).returncode:
+        raise ValueError(f"the side {name!r} is not kafka, odradek, depth-N or a commit")
+    tree = source_of(name, Path(tempfile.mkdtemp(dir=directory)))
+    if (tree / SOURCE).exists() and (failure := compile_walk(tree / SOURCE, tree / MODULE)):
+        raise ValueError(f"the C module of {name} does not compile: {failure}")
+    return Variant(name, tree=tree)
+
+
+class Side(Target):
+    """A cluster with a plaintext listener, one with TLS and SCRAM, and one for its brokers."""
+
+    cluster: Cluster
+    secure_access: tuple[str, dict[str, str]]
+    """The bootstrap servers and librdkafka's settings for TLS and SCRAM."""
+
+    def start(self) -> None:
+        authority, variant, directory = Authority(), self.variant, self._directory
+        tls = of_listener("sasl_ssl", server_settings(authority.issue(), authority, directory))
+        settings = {**_SETTINGS, **tls, **variant.settings}
+        cluster = comparable_cluster([variant.kind] * self._count, directory, self._zookeeper, settings)
+        self.cluster = self._cluster = cluster
+        secure = [f"{HOST}:{port}" for port in free_ports(self._count)]
+        for broker, address in zip(cluster.brokers, secure, strict=True):
+            broker.settings["listeners"] += f",SASL_SSL://{address},BROKERS://{HOST}:{free_ports(1)[0]}"
+            run_from(broker, variant.tree)
+        cluster.start()
+        pids = [each.process.pid for each in cluster.brokers if each.process is not None]
+        self.brokers = Brokers(cluster.bootstrap, pids, [each.data for each in cluster.brokers])
+        with cluster.client() as client:
+            user = new_password(USER, MECHANISM, PASSWORD)
+            (result,) = client.call_controller(AlterUserScramCredentialsRequest(upsertions=[user])).results
+            assert not result.error_code, result
+        login = {
+            "security.protocol": "SASL_SSL",
+            "ssl.ca.location": str(authority.pem_file(directory / "authority.pem")),
+            "sasl.mechanism": MECHANISM,
+            "sasl.username": USER,
+            "sasl.password": PASSWORD,
+        }
+        self.secure_access = ",".join(secure), login
+        lack = "" if self.is_jvm or self.has_extension() else " without the C module"
+        log(f"{self.name} started{lack}, pid {' '.join(map(str, pids))}")
+
+    @contextmanager
+    def topic(self, partitions: int = PARTITIONS) -> Iterator[str]:
+        """A temporary topic with replicas on all brokers."""
+        name = self.cluster.create_topic(partitions=partitions, replication_factor=self._count)
+        try:
+            yield name
+        finally:
+            self.cluster.delete_topic(name)
+
+    def end_offsets(self, topic: str) -> list[int]:
+        with self.cluster.client() as client:
+            numbers = range(len(client.metadata([topic]).topics[topic].partitions))
+            latest = [ListOffsetsPartition(partition_index=each, timestamp=-1) for each in numbers]
+            request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=latest)])
+            found = [each for one in client.brokers() for each in client.call_broker(one, request).topics[0].partitions]
+        ends = {each.partition_index: each.offset for each in found if not each.error_code}
+        return [ends[each] for each in numbers]
+
+    @contextmanager
+    def apart(self, round_trip_s: float) -> Iterator[list[Relay]]:
+        """The brokers advertise relays to each other, which new topics use. The cluster is of no use afterwards.
+
+        A restart would lose a JVM's warm-up, and a relay that was always there would slow the other parts.
+        """
+        with ExitStack() as stack:
+            relays = []
+            for broker in self.cluster.brokers:
+                others, _, address = broker.settings["listeners"].rpartition("://")
+                relays.append(stack.enter_context(closing(Relay(address, round_trip_s / 2))))
+                advertised = {"advertised.listeners": f"{others}://{relays[-1].address}"}
+                self.cluster.alter_configs(BROKER, str(broker.broker_id), advertised)
+            ports = {each.port for each in relays}
+            if not wait_until(lambda: all(_advertised_ports(each) == ports for each in relays), CLOCK, 20_000):
+                raise RuntimeError("the brokers do not advertise their relays")
+            yield relays
+
+
+def _advertised_ports(relay: Relay) -> set[int]:
+    with ClusterClient(relay.address, "benchmark", CLOCK) as client:
+        return {each.port for each in client.metadata([]).brokers.values()}
+
+
+@contextmanager
+def running(variant: Variant, brokers: int) -> Iterator[Side]:
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ordinary-")))
+        zookeeper = start_zookeeper(directory)
+        stack.callback(zookeeper.stop)
+        side = Side(variant, brokers, directory / "brokers", zookeeper.connect)
+        stack.callback(side.stop)
+        side.start()
+        yield side
