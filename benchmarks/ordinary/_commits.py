@@ -15,6 +15,7 @@ from benchmarks.ordinary._window import Timing, records
 
 _UNANSWERED = 500
 """The consumer waits at this many, because it could not close before an unbounded backlog has drained."""
+_RECORDS = 500
 _TIMEOUT_S = 60
 
 
@@ -23,13 +24,13 @@ def commits(side: Side, topic: str, timing: Timing) -> Figures:
     common: dict[str, Any] = {"bootstrap.servers": side.cluster.bootstrap, "log_level": 0}
     producer, errors = Producer(common), list[Any]()
     producer.list_topics(topic, _TIMEOUT_S)
-    for key, value in records():
+    for key, value in records()[:_RECORDS]:
         producer.produce(topic, value, key)
     assert not producer.flush(_TIMEOUT_S), "the records were not acknowledged"
     group = {"group.id": f"commits-{time.monotonic_ns()}", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
     with closing(Consumer({**common, **group, "on_commit": lambda error, _: errors.append(error)})) as consumer:
         consumer.subscribe([topic])
-        messages = itertools.cycle(consumer.consume(len(records()), _TIMEOUT_S))
+        messages = itertools.cycle(consumer.consume(_RECORDS, _TIMEOUT_S))
         consumer.pause(consumer.assignment())
         sent, marks = 0, []
         for seconds in (timing.lead_s, timing.seconds):

@@ -23,6 +23,8 @@ from tests.support.replication import read_back, wait_in_sync
 
 _CALM_S = 2
 _FLUSH_S = 60
+_REQUEST_TIMEOUT_S = 30
+"""librdkafka's default. Below the minimum ISR, an appended write can wait this long before it fails and is resent."""
 
 
 def _rolling_restart(cluster: Cluster, rate: int) -> Figures:
@@ -39,8 +41,8 @@ def _rolling_restart(cluster: Cluster, rate: int) -> Figures:
     return _count(cluster, topic, rate, restart)
 
 
-def _frozen(followers: int, cluster: Cluster, rate: int) -> Figures:
-    """Brokers that lead nothing stand still until they have left the ISR, whose minimum is two."""
+def _frozen(followers: int, least_s: float, cluster: Cluster, rate: int) -> Figures:
+    """Brokers that lead nothing stand still for `least_s` and until they have left the ISR, whose minimum is two."""
     brokers = controller_first(cluster)
     ids = [each.broker_id for each in brokers]
     orders = itertools.cycle(itertools.permutations(ids[:-followers]))
@@ -48,6 +50,7 @@ def _frozen(followers: int, cluster: Cluster, rate: int) -> Figures:
 
     def freeze() -> None:
         with paused(*brokers[-followers:]):
+            time.sleep(least_s)
             wait_isr(brokers[0], topic, set(ids[:-followers]))
             time.sleep(_CALM_S)
         cluster.wait_ready()
@@ -57,8 +60,8 @@ def _frozen(followers: int, cluster: Cluster, rate: int) -> Figures:
 
 
 FAULTS: dict[str, Callable[[Cluster, int], Figures]] = {
-    "frozen follower": partial(_frozen, 1),
-    "ISR below its minimum": partial(_frozen, 2),
+    "frozen follower": partial(_frozen, 1, 0),
+    "ISR below its minimum": partial(_frozen, 2, _REQUEST_TIMEOUT_S),
     "rolling restart": _rolling_restart,
 }
 
