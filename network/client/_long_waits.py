@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 FIRST_MS, REPEAT_MS = 4_000, 30_000
 _TICK_MS = 1_000
+_SILENCE = "no response"
 _ABANDONED_MS = 15_000
 """A wait is forgotten if nobody has continued it for so long."""
 
@@ -27,7 +28,7 @@ class _Wait:
     subject: Subject
     since_ms: int
     last_ms: int
-    reason: str = "no response"
+    reason: str = _SILENCE
     warned_ms: int | None = None
     advice: str = ""
 
@@ -49,7 +50,7 @@ class LongWaits:
 
     @contextlib.contextmanager
     def on(self, subject: Subject) -> Iterator[None]:
-        """Wrap one attempt that may block. The wait continues over further attempts, until `responded`."""
+        """Wrap an attempt that may block. If it fails, the wait continues over further attempts, until `responded`."""
         with self._lock:
             if self._worker is None and self._warn is not None:
                 self._worker = Worker("long-waits", self._step, self._clock)
@@ -63,6 +64,9 @@ class LongWaits:
         finally:
             with self._lock:
                 self._blocked.remove(subject)
+                wait = self._waits.get(name := _name(subject))
+                if wait is not None and wait.reason == _SILENCE and name not in map(_name, self._blocked):
+                    del self._waits[name]  # the caller may work for long before it reads the response
 
     def note(self, subject: Subject, reason: object = None, waited_ms: int | None = None) -> None:
         """Begin or continue a wait. A caller that counts `waited_ms` itself need not report the wait's end."""

@@ -36,6 +36,17 @@ def test_short_and_abandoned_waits_are_not_reported():
     assert not warnings_of(60, lambda waits, second: second % 20 or waits.note(BOOTSTRAP))
 
 
+@pytest.mark.parametrize(("failure", "count"), [(None, 0), ("reset", 1)])
+def test_the_time_between_sends_is_a_wait_only_after_a_failure(failure, count):
+    """A producer with a slow source sends several requests before it reads a response."""
+
+    def step(waits, _):
+        with waits.on(BOOTSTRAP):
+            waits.note(BOOTSTRAP, failure)  # without a failure, this is the thread's tick
+
+    assert len(warnings_of(10, step)) == count
+
+
 @pytest.mark.parametrize(
     ("responding", "has_advice"), [([], [False]), ([BOOTSTRAP], [False, True]), ([BOOTSTRAP, OTHER], [False])]
 )
