@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import urlencode
 
@@ -15,14 +15,19 @@ from odradek.schemas.registry import HttpRegistry, Registry, _known
 _MISSES = 8
 
 
-def for_one_batch(registry: Registry) -> Registry:
-    """For records that have been fetched already, so that the registry has had their schemas before this call."""
-    return _BatchRegistry(**vars(registry)) if type(registry) is HttpRegistry else registry
+def for_one_batch(registry: Registry, *known_ids: int) -> Registry:
+    """For records that have been fetched already, so that the registry has had their schemas before this call.
+
+    `known_ids` exist in the registry, although this process may not have fetched them.
+    """
+    return _BatchRegistry(**vars(registry), known_ids=known_ids) if type(registry) is HttpRegistry else registry
 
 
+@dataclass
 class _BatchRegistry(HttpRegistry):
     """After a few unknown ids it asks for the registry's highest, and no longer for those above it."""
 
+    known_ids: tuple[int, ...] = ()
     _misses = 0
     _highest: int | None = None
 
@@ -39,7 +44,7 @@ class _BatchRegistry(HttpRegistry):
 
     def _highest_id(self) -> int | None:
         """A registry tells it only together with a schema, which this user may be denied, and some never do."""
-        known = [each for each in _known(self.place) if not isinstance(each, Guid)]
+        known = [each for each in (*self.known_ids, *_known(self.place)) if not isinstance(each, Guid)]
         query = urlencode({"fetchMaxId": "true", **({"subject": self.subject} if self.subject else {})})
         with contextlib.suppress(RegistryError):
             impatient = replace(self, patience=Patience())  # the answer only saves requests

@@ -211,7 +211,7 @@ class Decode(_ColumnWork):
     def decode(self, decoder: Decoder, column: pa.Array) -> tuple[pa.Array, dict[int, str]]:
         """The decoded column, null where there is an error, and the errors by row."""
         frames = _frames(column)
-        errors, registry = dict(frames.errors), for_one_batch(self.registry)
+        errors, registry = dict(frames.errors), for_one_batch(self.registry, self.reader.id)
         parts: list[tuple[Int64s, pa.Array]] = []
         values: dict[int, Any] = {}
         is_columnar = hasattr(decoder, "_program") and not allowance.take_records(len(column))

@@ -192,6 +192,21 @@ def test_many_unknown_ids_need_few_requests(monkeypatch):
     assert (len(errors), found[49].as_py(), len(paths)) == (1998, {"x": 1}, 50)
 
 
+def test_the_highest_id_is_requested_with_the_readers_id(monkeypatch):
+    paths, schema = [], record(AVRO, "int")._replace(id=7)
+
+    def get(_, path):
+        paths.append(path)
+        if path.partition("?")[0] != "schemas/ids/7":
+            raise UnknownSchemaError(path)
+        return {"schema": schema.text, "maxId": 7}
+
+    monkeypatch.setattr(HttpRegistry, "_get", get)
+    work = Decode(HttpRegistry("http://one-schema.invalid"), schema, None, "value", "value", NULL, None)
+    _, errors = work.decode(work._decoder(), pa.array([frame_head(n) + b"\2" for n in range(7, 2008)]))
+    assert (len(errors), len(paths)) == (2000, 9)
+
+
 def test_unknown_ids_fail_only_their_records_if_the_highest_id_is_denied(monkeypatch):
     def get(_, path):
         raise RegistryError("HTTP 403") if "fetchMaxId" in path else UnknownSchemaError(path)
