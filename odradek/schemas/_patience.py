@@ -15,4 +15,4 @@ class Patience:
         return contextlib.nullcontext()
 
     def responded(self, name: str) -> None:
-        """Note a response, which may be a refusal."""
+        """Note a response that only a registry gives."""

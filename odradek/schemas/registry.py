@@ -193,7 +193,7 @@ class HttpRegistry:
         with self.patience.attempt(name):
             try:
                 found = ask()
-            except RegistryError:
+            except UnknownSchemaError:  # other refusals may come from any web server
                 self.patience.responded(name)
                 raise
             except ValueError as error:  # such as a proxy's error page

@@ -323,3 +323,12 @@ def test_a_wrong_address_or_login_is_not_waited_for(answers, server):
     assert answers.asked["/schemas/ids/2"] == 1
     with pytest.raises(ValueError, match="outage_timeout_ms is '60s'"):
         open_for_query(url(server), outage_timeout_ms="60s")
+
+
+def test_a_refusal_does_not_prove_the_address(answers, server):
+    answers.login, answers.not_found = LOGIN, b"no such page"
+    with pytest.raises(RegistryError, match="HTTP 401"):
+        open_for_query(f"{url(server)}/wrong").by_id(1)
+    with pytest.raises(RegistryError, match="check the URL"):
+        open_for_query(f"{url(server)}/wrong", user="me", password="secret", outage_timeout_ms=2000).by_id(1)
+    assert answers.asked["/wrong/schemas/ids/1"] == 1 + 4
