@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
-import shutil
 import sys
 from typing import Any
 
@@ -55,7 +54,9 @@ def _is_ours(function: Any) -> bool:
 
 
 def _has_default_python(context: Any) -> bool:
-    return bool(context.master.partition("[")[0] == "local" and context.pythonExec == _SPARKS_DEFAULT)
+    """Only a setting that PySpark has applied counts. One that it ignores may name a Python without Odradek."""
+    is_configured = context.pythonExec != _SPARKS_DEFAULT or os.environ.get("PYSPARK_PYTHON") == _SPARKS_DEFAULT
+    return context.master.partition("[")[0] == "local" and not is_configured
 
 
 class _WithPython:
@@ -63,9 +64,7 @@ class _WithPython:
 
     def __init__(self, context: Any) -> None:
         self._context = context
-        # PySpark overlooks the variable once the context exists, and the property if it was given to the builder.
-        configured = os.environ.get("PYSPARK_PYTHON") or context.getConf().get("spark.pyspark.python")
-        self.pythonExec = configured if configured and shutil.which(configured) else sys.executable
+        self.pythonExec = sys.executable
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._context, name)

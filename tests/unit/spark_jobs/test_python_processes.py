@@ -22,17 +22,19 @@ from odradek.spark_jobs.source import OdradekDataSource
         (functools.partial(OdradekDataSource), "local[*]", "python3", "", sys.executable),
         (lambda: None, "local[*]", "python3", "", "python3"),
         (OdradekDataSource, "local[*]", "python3", "python3", "python3"),
+        (OdradekDataSource, "local[*]", "python3", "/bin/sh", sys.executable),
         (OdradekDataSource, "local[*]", "/opt/python", "", "/opt/python"),
         (OdradekDataSource, "yarn", "python3", "", "python3"),
         (OdradekDataSource, "local-cluster[1,1,1024]", "python3", "", "python3"),
     ],
-    ids=["format", "partial", "the user's", "variable", "configured", "remote", "local cluster"],
+    ids=["format", "partial", "the user's", "variable", "set too late", "configured", "remote", "local cluster"],
 )
 def test_the_interpreter_of_a_function(monkeypatch, function, master, of_spark, variable, expected):
+    """PySpark ignores a builder's property and a late variable, so working programs may have any value there."""
     monkeypatch.setenv("PYSPARK_PYTHON", variable)
     monkeypatch.setattr(udf, "_wrap_function", lambda context, _: context.pythonExec)
     use_drivers_python.__wrapped__()
-    context = mock.Mock(master=master, pythonExec=of_spark, getConf=dict)
+    context = mock.Mock(master=master, pythonExec=of_spark, getConf=lambda: {"spark.pyspark.python": "/bin/sh"})
     assert (udf._wrap_function(context, function), context.pythonExec) == (expected, of_spark)
 
 
