@@ -47,6 +47,10 @@ class TlsSocket(ssl.SSLSocket):
         parts: Sequence[Any] = list(buffers)
         return self.send(b"".join(parts))
 
+    def shutdown(self, how: int) -> None:
+        """`SSLSocket` would drop its TLS state first, and another thread could then send in plain text."""
+        socket.socket.shutdown(self, how)
+
 
 def tls_wrapper(context: Callable[[], ssl.SSLContext]) -> SocketWrapper:
     """Encrypts a connected socket within its time-out; `context` is asked for each, for it may have been renewed.
