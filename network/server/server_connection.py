@@ -7,7 +7,8 @@ from io import BytesIO
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.network.protocol.api import ApiKey
-from odradek.network.server import _flow, mute
+from odradek.network.server import _flow
+from odradek.network.server._flow_names import FlowNames
 from odradek.network.server.outbox import Outbox
 
 if TYPE_CHECKING:
@@ -25,13 +26,6 @@ HOLD_OUTPUT: Final = _flow.OUTPUT
 HOLD_CLOSING: Final = _flow.CLOSING
 HOLD_DRAINING: Final = _flow.DRAINING
 
-_MUTING: Final = _flow.DEPTH | _flow.THROTTLED
-_MUTE_STATES: Final = {
-    0: mute.NOT_MUTED,
-    _flow.DEPTH: mute.MUTED_AND_RESPONSE_PENDING,
-    _flow.THROTTLED: mute.MUTED_AND_THROTTLED,
-    _MUTING: mute.MUTED_AND_THROTTLED_AND_RESPONSE_PENDING,
-}
 _ARRIVED_BYTES: Final = 8 << 20
 """More than a socket's receive buffer holds by default. It ends the reading of a peer that keeps sending."""
 
@@ -51,7 +45,7 @@ class KnownHeader(NamedTuple):
     group: list[Request]
 
 
-class ServerConnection:
+class ServerConnection(FlowNames):
     """Buffers, progress and pending output of a connection. Only its processor touches it."""
 
     __slots__ = (
@@ -124,25 +118,3 @@ class ServerConnection:
                 arrived.write(piece[:count])
         arrived.seek(0)
         self.recv_into, self.buffers_input, self.has_input = arrived.readinto, True, lambda: True
-
-    # Released names for parts of `flow`.
-
-    @property
-    def mute_state(self) -> int:
-        return _MUTE_STATES[self.flow.pauses & _MUTING]
-
-    @property
-    def hold(self) -> int:
-        return self.flow.pauses & ~_MUTING
-
-    @property
-    def in_service(self) -> bool:
-        return self.flow.in_service
-
-    @property
-    def request(self) -> Request | None:
-        return self.flow.owed[-1] if self.flow.owed else None
-
-    @property
-    def unsent(self) -> list[Request]:
-        return self.flow.unsent

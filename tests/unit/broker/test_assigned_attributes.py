@@ -1,8 +1,11 @@
 """Programs can still assign the attributes that earlier releases stored plainly."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 from odradek.broker.requests.dispatcher import Dispatcher
+from odradek.network.server import mute
+from odradek.network.server.server_connection import HOLD_OUTPUT, ServerConnection
 from tests.unit.broker.harness import LeadingBroker
 
 
@@ -29,3 +32,13 @@ def test_an_assigned_stall_gate_is_the_brokers():
     assert not broker.stall_gate("call")
     gate.disks.is_blocking = True
     assert broker.stall_gate("call")
+
+
+def test_a_connections_assigned_progress_is_that_of_its_flow():
+    connection, request = ServerConnection(Mock(), Mock(), "127.0.0.1", 0), Mock()
+    names = "mute_state", "hold", "in_service", "request", "unsent"
+    for values in ((mute.MUTED_AND_RESPONSE_PENDING, HOLD_OUTPUT, True, request, [request]), (0, 0, False, None, [])):
+        for name, value in zip(names, values, strict=True):
+            setattr(connection, name, value)
+        assert tuple(getattr(connection, name) for name in names) == values
+        assert bool(connection.flow.pauses) == bool(connection.flow.owed) == connection.flow.in_service
