@@ -36,7 +36,7 @@ export async function show({ page, life, args, facts }) {
       { key: "first", label: "First", width: "minmax(80px, 0.8fr)", phone: false, num: true, cell: (row) => count(row.first) },
       { key: "end", label: "End", width: "minmax(80px, 0.8fr)", num: true, cell: (row) => count(row.end) },
       { key: "size", label: "Size", width: "90px", phone: false, num: true, value: sizeOf, cell: (row) => bytes(sizeOf(row)) },
-      { key: "lag", label: "Max lag", width: "84px", num: true, phone: false, value: lagOf, cell: (row) => count(lagOf(row)) },
+      { key: "lag", label: "Replica lag", width: "100px", num: true, phone: false, value: lagOf, cell: (row) => count(lagOf(row)) },
     ],
     empty: empty("This topic has no partitions"),
   });
