@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from odradek.container.listeners import PROTOCOL_MAP, name_of
 from odradek.container.plan import Plan, RefusedError, items
+from odradek.controller.feature_levels import KAFKA4
 
 _CONNECT = "zookeeper.connect"
 _USE_ZOOKEEPER = "Odradek has no KRaft mode: set KAFKA_ZOOKEEPER_CONNECT and remove the KRaft settings"
@@ -34,6 +35,7 @@ def choose(plan: Plan) -> None:
     if asks_for_kraft or settings.get("controller.quorum.voters", "").strip():
         _check_single_node(plan, roles)
         _replace_kraft(plan)
+        plan.add_defaults({"odradek.initial.features": KAFKA4})  # its clients may expect Kafka 4
         plan.notes.append(
             "this is a single-node KRaft configuration. Odradek has no KRaft mode, so it runs one broker on the "
             "embedded ZooKeeper instead; the controller listener is not opened and no other node can join"
