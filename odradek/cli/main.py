@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import importlib.util
 import re
 import sys
+from collections.abc import Iterator
 
 import click
 
@@ -88,14 +90,20 @@ def odradek(context: click.Context) -> None:
 
 def main() -> None:
     """Entry point: errors that a person can cure end in one line and exit code 1."""
+    with _errors_reported():
+        odradek.main(prog_name="odradek", standalone_mode=False)
+
+
+@contextlib.contextmanager
+def _errors_reported() -> Iterator[None]:
     from odradek.client.errors import CommandError
 
     try:
-        odradek.main(prog_name="odradek", standalone_mode=False)
+        yield
     except CommandError as error:
         click.echo(escaped(f"odradek: {error}", keep="\n\t"), err=True)
         sys.exit(error.exit_code)
-    except click.exceptions.Abort:
+    except (click.exceptions.Abort, KeyboardInterrupt):
         sys.exit(130)
     except click.ClickException as error:
         _show(error)

@@ -27,8 +27,9 @@ first of these that is set applies:
 4. `bootstrap.servers` in the client file
 5. the `default` of the profile file
 6. the `odradek dev` that is running on this machine, if there is only one
+7. in a container of the image, its own broker
 
-In the last four cases, and with `--profile`, the command prints the selected cluster on standard error. The profile
+In cases 3 to 6, and with `--profile`, the command prints the selected cluster on standard error. The profile
 file is `~/.config/odradek/profiles.toml` (under `XDG_CONFIG_HOME`, if that is set), or the file that `ODRADEK_PROFILES`
 names:
 

@@ -13,6 +13,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.server import BrokerServer
 from odradek.broker.server_process import run_server
 from odradek.container import health, volumes
+from odradek.container._local_broker import announce
 from odradek.container.plan import Plan, RefusedError
 from odradek.container.provisioning import TopicCreator, _most_replicas, prepare_zookeeper, say
 from odradek.container.zookeeper import EmbeddedZooKeeper
@@ -95,6 +96,7 @@ class Service:
         return server
 
     def _start_monitor(self, server: BrokerServer) -> None:
+        announce(self._plan.layout, server.config)
         self._count_brokers_at_ms = server.clock.monotonic_ms() + _ALONE_MS
         topics = TopicCreator(self._plan.topics, server.context)
         self._monitor = Worker("container-monitor", partial(self._step, server, topics), server.clock)

@@ -1,4 +1,4 @@
-"""The commands that Compose health checks run in the other images, as far as those checks use them."""
+"""The commands of the other images that tutorials, init services and health checks run."""
 
 from __future__ import annotations
 
@@ -6,8 +6,11 @@ import argparse
 import socket
 import sys
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
+
+from odradek.cli._kafka_tools import table
 
 _CONNECT_TIMEOUT_S = 5.0
 
@@ -25,24 +28,20 @@ def _client_parser(name: str, usage: str) -> _Parser:
 
 
 def _odradek(found: argparse.Namespace, *words: str) -> int:
+    from odradek.cli._connection.local_broker import reachable
     from odradek.cli.main import main
 
-    servers = ",".join(each.rpartition("://")[2] for each in found.bootstrap_server.split(","))
+    servers = reachable(found.bootstrap_server)
     login = ["--command-config", found.command_config] if found.command_config else []
     sys.argv = ["odradek", *words, "--bootstrap-server", servers, *login]
     main()
     return 0
 
 
-def _topics(arguments: Sequence[str]) -> int:
-    parser = _client_parser("kafka-topics", "--list|--describe [--topic NAME] ")
-    action = parser.add_mutually_exclusive_group(required=True)
-    action.add_argument("--list", action="store_true")
-    action.add_argument("--describe", action="store_true")
-    parser.add_argument("--topic")
-    found = parser.parse_args(arguments)
-    words = ["list"] if found.list else ["describe", *filter(None, [found.topic])]
-    return _odradek(found, "topics", *words)
+def _translated(name: str, arguments: Sequence[str]) -> int:
+    from odradek.cli._kafka_tools.run import run  # the health check does not load the commands
+
+    return run(name, arguments)
 
 
 def _api_versions(arguments: Sequence[str]) -> int:
@@ -74,7 +73,7 @@ def _netcat(arguments: Sequence[str]) -> int:
 TOOLS: dict[str, Callable[[Sequence[str]], int]] = {
     "kafka-broker-api-versions": _api_versions,
     "kafka-cluster": _cluster,
-    "kafka-topics": _topics,
+    **{name: partial(_translated, name) for name in table.TOOLS},
     "nc": _netcat,
 }
 

@@ -253,7 +253,7 @@ def test_wurstmeister_topics_and_the_health_check_tools(container, zookeeper, tm
     assert admin.list_topics(timeout=30).cluster_id in tool("kafka-cluster.sh", "cluster-id", server).stdout
     assert tool("nc", "-vz", "127.0.0.1", str(port)).returncode == 0
     assert tool("nc", "-z", "127.0.0.1", str(unused)).returncode == 1
-    unsupported = tool("kafka-topics", server, "--delete", "--topic", "orders")
+    unsupported = tool("kafka-cluster", server, "unregister", "--id", "1")
     assert (unsupported.returncode, "supports only" in unsupported.stderr) == (2, True)
 
     second = Container(tmp_path / "second")
@@ -348,6 +348,26 @@ def test_a_configured_cluster_id_does_not_turn_initial_features_off(container):
     assert AdminClient(client(port)).list_topics(timeout=60).cluster_id == "MkU3OEVBNTcwNTJENDM2Qk"
     response = wire.call(SimpleNamespace(host="127.0.0.1", port=port), wire.ASK_VERSIONS, 3)
     assert "kafka4" in [feature.name for feature in response.finalized_features]
+
+
+@pytest.mark.parametrize(
+    ("first", "has_kafka4"),
+    [
+        ({}, True),
+        ({"KAFKA_ODRADEK_INITIAL_FEATURES": ""}, False),
+        ({"KAFKA_INTER_BROKER_PROTOCOL_VERSION": "3.6"}, False),
+    ],
+)
+def test_only_a_new_kraft_node_gets_kafka4_by_default(container, first, has_kafka4):
+    port, controller_port = free_ports(2)
+    for variables in (first, {}):
+        container.start(**kraft(port, controller_port), **variables)
+        response = wire.call(SimpleNamespace(host="127.0.0.1", port=port), wire.ASK_VERSIONS, 3)
+        assert ("kafka4" in [feature.name for feature in response.finalized_features]) == has_kafka4
+        if has_kafka4:
+            assert produce(client(port)) is None
+            assert consume(client(port, **{"group.protocol": "consumer"})) == b"three apples"
+        assert container.stop() == 0
 
 
 def test_the_command_in_the_refusal_removes_a_stored_placeholder(container):

@@ -69,7 +69,7 @@ ORDERS = {
     """,
     "odradek.cli": """
         _terminal _connection _services _schemas _replicas _logs _admin _groups _records _remote completion spark main
-        reference_page rolling wait
+        _kafka_tools reference_page rolling wait
     """,
     "odradek._calls": "values started waiting fault records groups",
     "odradek._chaos": """

@@ -25,6 +25,9 @@ from odradek.network.config_providers import is_provider_key, resolve
 from odradek.network.text_files import read_text
 from odradek.timer.clock import SystemClock
 
+OPTIONS_OF_TOOL = "odradek.options-of-tool"
+"""Under this key of a context's `meta`, one of Kafka's tools replaces its command's entry in `keys.OPTIONS`."""
+
 
 def parse_settings(items: Iterable[str]) -> dict[str, str]:
     """The values of `-X`; the last one for a key wins. Raises CommandError."""
@@ -97,7 +100,7 @@ class ClientSettings:
 
         To be called before click fills in those defaults. Raises CommandError.
         """
-        options = keys.OPTIONS.get(_command_name(context))
+        options = context.meta.get(OPTIONS_OF_TOOL) or keys.OPTIONS.get(_command_name(context))
         ignored = []
         for key in {**self.of_file, **self.given}:
             is_given = key in self.given

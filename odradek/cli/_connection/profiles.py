@@ -1,8 +1,9 @@
 """Which cluster a command talks to, where `--bootstrap-server` does not say it.
 
 The first of these that says something: ``--profile``, the variable ODRADEK_BOOTSTRAP_SERVERS, the variable
-ODRADEK_PROFILE, the client file, the `default` of the profile file, the one `odradek dev` that runs. The profile file
-is the one that ODRADEK_PROFILES names, else ``odradek/profiles.toml`` in the user's configuration directory:
+ODRADEK_PROFILE, the client file, the `default` of the profile file, the one `odradek dev` that runs, the broker of
+the same container. The profile file is the one that ODRADEK_PROFILES names, else ``odradek/profiles.toml`` in the
+user's configuration directory:
 
     default = "staging"
 
@@ -23,6 +24,7 @@ from typing import NamedTuple
 
 import click
 
+from odradek.cli._connection.local_broker import local_broker
 from odradek.cli._terminal.output import FORMS
 from odradek.cli._terminal.table import escaped
 from odradek.client.errors import CommandError
@@ -86,11 +88,14 @@ def profile_file(environment: Mapping[str, str]) -> Path:
 
 
 def of_the_running_cluster() -> Found:
-    """The one `odradek dev` that runs, its address said on standard error. Raises CommandError."""
+    """The one `odradek dev` that runs, its address said on standard error, or else the container's broker. Raises
+    CommandError."""
     from odradek.dev.running import running_clusters
 
     clusters = running_clusters()
     if not clusters:
+        if local := local_broker():
+            return Found(local.address)
         raise CommandError(
             "no cluster is specified and no dev cluster is running: use --bootstrap-server, or start one with "
             "`odradek dev`",

@@ -245,7 +245,7 @@ def reset_offsets(
     wanted = {} if from_file is None else offsets_of_file(from_file, groups)
     where = f" for --topic in {source_name(from_file)}" if from_file is not None and wanted else ""
     with cluster(bootstrap_server) as client:
-        names = list(wanted or dict.fromkeys(groups)) or _all_names(client, share=share)
+        names = list(wanted or dict.fromkeys(groups)) or all_names(client, share=share)
         views = [view(client, name) for name in names]
         _check_resettable(views, share=share, must_be_empty=execute or not export)
         shares = {each.group_id for each in views if share or each.is_share}
@@ -286,7 +286,7 @@ def _target(choice: dict[str, Any], from_file: str | None, *, only_export: bool)
     return parse_target({**choice, "from_file": from_file})
 
 
-def _all_names(client: ClusterClient, *, share: bool) -> list[str]:
+def all_names(client: ClusterClient, *, share: bool) -> list[str]:
     """One kind at a time: an exported file does not say which of its groups are share groups."""
     listed = _list(client, ())
     names = [each.group_id for each in listed if (each.group_type == SHARE) == share]

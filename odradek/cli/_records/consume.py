@@ -101,11 +101,23 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
     The records of a partition are printed in order; those of different partitions are not. Keys and values go to a
     pipe or file unchanged, and to a terminal with control characters escaped.
     """
-    _check(options)
+    check_options(options)
+    printer = _printer(options, has_one_topic=len(set(topics)) == 1 and not options["regex"])
+    number = print_records(topics, bootstrap_server, options, printer)
+    if number is not None and number != signal.SIGINT:
+        sys.exit(128 + number)
+    maximum, has_end = options["maximum"], options["exit_at_end"] or options["until"] is not None
+    if maximum is not None and printer.count < maximum and not has_end and not printer.is_closed:
+        raise CommandError(f"received only {printer.count} of {counted(maximum, 'record')}")
+
+
+def print_records(
+    topics: tuple[str, ...], bootstrap_server: str, options: dict[str, Any], printer: Printer
+) -> int | None:
+    """Returns the number of the signal that ended it, if one did. Raises CommandError."""
     clock = SystemClock()
     wanted = _range(options, clock.wall_ms())
     subscription = Subscription(topics, options["partition"], is_regex=options["regex"])
-    printer = _printer(options, has_one_topic=len(subscription.names) == 1 and not options["regex"])
     interrupts = Interrupts()
     with interrupts.caught(), cluster(bootstrap_server) as client:
         group, protocol, timeout_ms = options["group"], options["group_protocol"], options["timeout_ms"]
@@ -121,11 +133,7 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
             _print(session, printer, interrupts)
     if printer.failure is not None:
         raise printer.failure
-    if interrupts.number is not None and interrupts.number != signal.SIGINT:
-        sys.exit(128 + interrupts.number)
-    maximum = options["maximum"]
-    if maximum is not None and printer.count < maximum and wanted.until is None and not printer.is_closed:
-        raise CommandError(f"received only {printer.count} of {counted(maximum, 'record')}")
+    return interrupts.number
 
 
 def _print(session: Session | ShareSession, printer: Printer, interrupts: Interrupts) -> None:
@@ -136,7 +144,7 @@ def _print(session: Session | ShareSession, printer: Printer, interrupts: Interr
             return
 
 
-def _check(options: dict[str, Any]) -> None:
+def check_options(options: dict[str, Any]) -> None:
     given = {name for name, value in options.items() if value is not None and value is not False}
     if "offset" in given and ("partition" not in given or "from_beginning" in given):
         raise CommandError("--offset requires --partition and cannot be combined with --from-beginning", exit_code=2)

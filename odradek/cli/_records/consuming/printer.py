@@ -27,6 +27,8 @@ class Printer:
         self._pending = bytearray()
         self._pipe = _watched_pipe(out)
         self.count = 0
+        self.timestamp_type = -1
+        """That of the batch whose record `form` is given; -1 for none."""
         self.is_closed = False
         """Whether the reader of the output has exited."""
         self.failure: CommandError | None = None
@@ -63,6 +65,7 @@ class Printer:
                 if self._print_whole(fetched, batch):
                     end = batch.last_offset + 1
                     continue
+                self.timestamp_type = batch.timestamp_type
                 for record in fetched.records(batch):
                     try:
                         text = self._form(fetched.partition, record)
