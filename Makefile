@@ -67,7 +67,7 @@ FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*
 SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
 .PHONY: help run up bench test test-changed test-system test-fallback test-long contract lock check lint types unit dependencies spark-versions generate docs $(SUITES) clean
-.PHONY: wheelhouse cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-tiered cluster-spark cluster-down cluster-logs cluster-test
+.PHONY: wheelhouse wheelhouse-if-used cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-tiered cluster-spark cluster-down cluster-logs cluster-test
 
 help:
 	@sed -n '/^#/!q; s/^# //p' Makefile
@@ -175,24 +175,29 @@ test-long: $(VENV)/.test
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 CLUSTER := cd docker && $(COMPOSE) -f docker-compose.yml
 KEEP_DATA ?= yes
-# As the brokers are seen from this machine: ports of the shell, else of docker/.env.
-BOOTSTRAP = $$(eval "$$(sed -n 's/^\(PORT_[0-9]\)=\(.*\)/: $${\1:=\2}/p' docker/.env)"; echo localhost:$$PORT_0,localhost:$$PORT_1,localhost:$$PORT_2)
+# The brokers' addresses on this machine. Only Compose reads docker/.env, so the two cannot disagree.
+BOOTSTRAP = $$($(CLUSTER) config | sed -n 's|.*ADVERTISED_LISTENERS:.*EXTERNAL://||p' | paste -s -d , -)
 
 # The extras are those of docker/Dockerfile, the tiered cluster and the registry; EXTRAS='[kerberos]' adds to them.
 COMMA := ,
-wheelhouse: $(VENV)/.dev
-	rm -rf docker/wheelhouse && mkdir -p docker/wheelhouse
+BUILD_WHEELHOUSE = rm -rf docker/wheelhouse && mkdir -p docker/wheelhouse && \
 	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir docker/wheelhouse '.[security,oauth,regex,zookeeper-sasl,s3,schemas$(subst ],,$(subst [,$(COMMA),$(EXTRAS)))]'
+wheelhouse: $(VENV)/.dev
+	$(BUILD_WHEELHOUSE)
 
-cluster-up: wheelhouse
+# The images use the wheelhouse only if PIP_ARGS has --no-index.
+wheelhouse-if-used: $(VENV)/.dev
+	@if ($(CLUSTER) config) | grep -q -e --no-index; then $(BUILD_WHEELHOUSE); fi
+
+cluster-up: wheelhouse-if-used
 	$(CLUSTER) up -d --build
 	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
 
 # BROKERS='0 2' is for these only: a mixed cluster stays.
 ROLLING = $(BIN)/python -m odradek.cli.rolling --bootstrap-server $(BOOTSTRAP) $(BROKERS:%=--broker %)
 
-cluster-upgrade: wheelhouse
-	$(CLUSTER) build broker-0
+cluster-upgrade: wheelhouse-if-used
+	$(CLUSTER) build broker-0 broker-1 broker-2
 	@$(ROLLING) -- $(COMPOSE) -f docker/docker-compose.yml
 	$(CLUSTER) up -d --build --no-deps registry
 
@@ -200,20 +205,20 @@ cluster-kafka: $(VENV)/.dev
 	cd docker && $(COMPOSE) -f docker-compose.kafka.yml up -d
 	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
 
-cluster-migration: wheelhouse
-	$(CLUSTER) build broker-0
+cluster-migration: wheelhouse-if-used
+	$(CLUSTER) build broker-0 broker-1 broker-2
 	@$(ROLLING) --own-data -- $(COMPOSE) -f docker/docker-compose.yml
 
-cluster-monitoring: wheelhouse
+cluster-monitoring: wheelhouse-if-used
 	$(CLUSTER) -f docker-compose.monitoring.yml up -d --build
 
-cluster-tiered: wheelhouse
+cluster-tiered: wheelhouse-if-used
 	$(CLUSTER) -f docker-compose.tiered.yml up -d --build
 	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
 	$(BIN)/odradek features enable tiered-storage --force --bootstrap-server $(BOOTSTRAP)
 
 # The same on SASL_SSL with users and ACLs; what clients need is in docker/security.
-cluster-secure: wheelhouse
+cluster-secure: wheelhouse-if-used
 	export SECURITY_DIRECTORY=$(CURDIR)/docker/security; $(CLUSTER) -f docker-compose.secure.yml up -d --build
 	rm -rf docker/security && docker cp $$($(CLUSTER) -f docker-compose.secure.yml ps -q broker-0):/security/host docker/security
 	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP) --command-config docker/security/admin.properties
@@ -223,7 +228,7 @@ cluster-spark:
 	$(CLUSTER) -f docker-compose.spark.yml run --rm spark $(JOB)
 
 cluster-down:
-	$(CLUSTER) -f docker-compose.spark.yml -f docker-compose.monitoring.yml -f docker-compose.tiered.yml down --remove-orphans $(if $(filter no,$(KEEP_DATA)),--volumes)
+	$(CLUSTER) -f docker-compose.spark.yml -f docker-compose.monitoring.yml -f docker-compose.tiered.yml -f docker-compose.secure.yml down --remove-orphans $(if $(filter no,$(KEEP_DATA)),--volumes)
 
 cluster-logs:
 	$(CLUSTER) logs --follow --tail 100

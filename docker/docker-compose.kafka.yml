@@ -39,6 +39,7 @@ services:
     volumes:
       - zookeeper-data:/data
       - zookeeper-datalog:/datalog
+      - zookeeper-logs:/logs
     networks: [cluster]
     healthcheck:
       test: ["CMD-SHELL", "bash -c 'exec 3<>/dev/tcp/127.0.0.1/2181 && echo -n ruok >&3 && read -t 2 -N 4 answer <&3 && [ $$answer = imok ]'"]
@@ -53,7 +54,7 @@ services:
       <<: *settings
       KAFKA_BROKER_ID: "0"
       KAFKA_BROKER_RACK: rack-a
-      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-0:19092,EXTERNAL://localhost:${PORT_0}
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-0:19092,EXTERNAL://127.0.0.1:${PORT_0}
     ports: ["127.0.0.1:${PORT_0}:9092"]
     volumes: ["broker-0-data:/var/lib/kafka/data"]
 
@@ -64,7 +65,7 @@ services:
       <<: *settings
       KAFKA_BROKER_ID: "1"
       KAFKA_BROKER_RACK: rack-b
-      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-1:19092,EXTERNAL://localhost:${PORT_1}
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-1:19092,EXTERNAL://127.0.0.1:${PORT_1}
     ports: ["127.0.0.1:${PORT_1}:9092"]
     volumes: ["broker-1-data:/var/lib/kafka/data"]
 
@@ -75,7 +76,7 @@ services:
       <<: *settings
       KAFKA_BROKER_ID: "2"
       KAFKA_BROKER_RACK: rack-c
-      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-2:19092,EXTERNAL://localhost:${PORT_2}
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-2:19092,EXTERNAL://127.0.0.1:${PORT_2}
     ports: ["127.0.0.1:${PORT_2}:9092"]
     volumes: ["broker-2-data:/var/lib/kafka/data"]
 
@@ -85,6 +86,7 @@ networks:
 volumes:
   zookeeper-data: {}
   zookeeper-datalog: {}
+  zookeeper-logs: {}
   broker-0-data: {}
   broker-1-data: {}
   broker-2-data: {}

@@ -1,9 +1,8 @@
 # On top of docker-compose.yml: Prometheus and Grafana with a dashboard. `make cluster-monitoring`, then localhost:3000.
-# A broker's HTTP port is for the network of the containers only; nothing of it is published.
+# With docker-compose.secure.yml, name this file last: it opens the brokers' HTTP port again.
 
 x-http: &http
   environment:
-    KAFKA_ODRADEK_HTTP_PORT: "8080"
     KAFKA_ODRADEK_HTTP_HOST: 0.0.0.0
 
 services:

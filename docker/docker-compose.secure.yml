@@ -4,20 +4,13 @@
 
 x-image: &image
   image: ${ODRADEK_IMAGE}-secure:${ODRADEK_VERSION}
-  build:
-    context: ..
-    dockerfile: docker/Dockerfile
-    args:
-      BASE_IMAGE: ${BASE_IMAGE}
-      PIP_ARGS: ${PIP_ARGS}
-      VERSION: ${ODRADEK_VERSION}
+  pull_policy: never
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
 x-broker: &broker
-  <<: *image
   depends_on:
     zookeeper:
       condition: service_healthy
@@ -26,17 +19,28 @@ x-broker: &broker
 
 x-settings: &settings
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:SASL_SSL,EXTERNAL:SASL_SSL
+  # The HTTP port has no TLS, and its metrics need no login, so it stays inside the container.
+  KAFKA_ODRADEK_HTTP_HOST: 127.0.0.1
+  KAFKA_ODRADEK_CONSOLE_ACCESS: "off"
 
 services:
   certificates:
     <<: *image
+    build:
+      context: ..
+      dockerfile: docker/Dockerfile
+      target: without-volume
+      args:
+        BASE_IMAGE: ${BASE_IMAGE}
+        PIP_ARGS: ${PIP_ARGS}
+        VERSION: ${ODRADEK_VERSION}
     restart: "no"
     command:
       - python
       - -m
       - odradek.dev.compose
       - files
-      - --host-bootstrap=localhost:${PORT_0},localhost:${PORT_1},localhost:${PORT_2}
+      - --host-bootstrap=127.0.0.1:${PORT_0},127.0.0.1:${PORT_1},127.0.0.1:${PORT_2}
       - --host-directory=${SECURITY_DIRECTORY}
     volumes: ["security:/security"]
 

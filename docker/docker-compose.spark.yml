@@ -4,6 +4,7 @@
 services:
   spark:
     image: ${SPARK_IMAGE}:${ODRADEK_VERSION}
+    pull_policy: never
     build:
       context: ..
       dockerfile: docker/Dockerfile.spark
@@ -15,6 +16,10 @@ services:
     environment:
       ODRADEK_BOOTSTRAP_SERVER: broker-0:19092,broker-1:19092,broker-2:19092
     volumes: ["${SPARK_OUTPUT}:/output"]
+
+  # `down --volumes` passes over a volume that only the services of a profile mount.
+  registry:
+    volumes: ["spark-output:/mnt/spark-output:ro"]
 
 volumes:
   spark-output: {}

@@ -2,12 +2,11 @@
 # The store is http://localhost:8333 from the host, and http://s3:8333 between containers. Its keys are in docker/.env.
 
 x-tiered: &tiered
-  # The brokers have an image of their own, because the `s3` extra adds 15 MB.
-  image: ${ODRADEK_IMAGE}-tiered:${ODRADEK_VERSION}
+  # The brokers have images of their own, because the `s3` extra adds 15 MB.
   build:
     context: ..
     args:
-      EXTRAS: "[s3]"
+      EXTRAS: "[schemas,s3]"
   environment:
     KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE: "true"
     KAFKA_ODRADEK_REMOTE_STORE: s3://odradek
@@ -20,9 +19,15 @@ x-tiered: &tiered
       condition: service_healthy
 
 services:
-  broker-0: *tiered
-  broker-1: *tiered
-  broker-2: *tiered
+  broker-0:
+    <<: *tiered
+    image: ${ODRADEK_IMAGE}-tiered-0:${ODRADEK_VERSION}
+  broker-1:
+    <<: *tiered
+    image: ${ODRADEK_IMAGE}-tiered-1:${ODRADEK_VERSION}
+  broker-2:
+    <<: *tiered
+    image: ${ODRADEK_IMAGE}-tiered-2:${ODRADEK_VERSION}
 
   s3:
     image: ${S3_IMAGE}

@@ -1,18 +1,24 @@
 # A local cluster: ZooKeeper, three brokers in three racks, and a schema registry. Works with Compose v2 and
 # docker-compose 1.29.
-# From the host: localhost:9092, localhost:9093, localhost:9094. Between containers: broker-0:19092 and so on.
+# From the host: 127.0.0.1:9092, 127.0.0.1:9093, 127.0.0.1:9094. Between containers: broker-0:19092 and so on.
 # The registry is http://localhost:8081 from the host, and http://registry:8081 between containers.
+# The console is http://127.0.0.1:24080/console/.
 # docker/.env holds the one place for versions and names of images.
 
+# The services share their layers, but each has its own tag. Builds that export one tag at the same time fail on the
+# containerd image store, and docker-compose 1.29 may try to pull a tag that another service has yet to build.
 x-broker: &broker
-  image: ${ODRADEK_IMAGE}:${ODRADEK_VERSION}
+  pull_policy: never
   build:
     context: ..
     dockerfile: docker/Dockerfile
-    args: &arguments
+    target: without-volume
+    args:
       BASE_IMAGE: ${BASE_IMAGE}
       PIP_ARGS: ${PIP_ARGS}
       VERSION: ${ODRADEK_VERSION}
+      # The registry needs it, and so does the console to decode records.
+      EXTRAS: "[schemas]"
   # What a broker writes is in its volume, and the file of its configuration in memory.
   read_only: true
   tmpfs: [/tmp]
@@ -40,6 +46,16 @@ x-settings: &settings
   # Only for a new cluster. Apache Kafka 3.9 cannot join or take over a cluster that has this feature.
   KAFKA_ODRADEK_INITIAL_FEATURES: kafka4
   KAFKA_ZOOKEEPER_SESSION_TIMEOUT_MS: "6000"
+  # A published port's connections do not come from the container's loopback address.
+  KAFKA_ODRADEK_HTTP_HOST: 0.0.0.0
+  KAFKA_ODRADEK_HTTP_PORT: "8080"
+  KAFKA_ODRADEK_CONSOLE_ACCESS: any
+  KAFKA_ODRADEK_CONSOLE_WRITE: "true"
+  KAFKA_ODRADEK_CONSOLE_SCHEMA_REGISTRY_URL: http://registry:8081
+  KAFKA_ODRADEK_CONSOLE_PEERS: >-
+    0=http://127.0.0.1:${CONSOLE_PORT_0:-24080}/console/,
+    1=http://127.0.0.1:${CONSOLE_PORT_1:-24081}/console/,
+    2=http://127.0.0.1:${CONSOLE_PORT_2:-24082}/console/
 
 services:
   zookeeper:
@@ -50,6 +66,7 @@ services:
     volumes:
       - zookeeper-data:/data
       - zookeeper-datalog:/datalog
+      - zookeeper-logs:/logs
     networks: [cluster]
     healthcheck:
       test: ["CMD-SHELL", "bash -c 'exec 3<>/dev/tcp/127.0.0.1/2181 && echo -n ruok >&3 && read -t 2 -N 4 answer <&3 && [ $$answer = imok ]'"]
@@ -59,47 +76,43 @@ services:
 
   broker-0:
     <<: *broker
+    image: ${ODRADEK_IMAGE}-broker-0:${ODRADEK_VERSION}
     hostname: broker-0
     environment:
       <<: *settings
       KAFKA_BROKER_ID: "0"
       KAFKA_BROKER_RACK: rack-a
-      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-0:19092,EXTERNAL://localhost:${PORT_0}
-    ports: ["127.0.0.1:${PORT_0}:9092"]
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-0:19092,EXTERNAL://127.0.0.1:${PORT_0}
+    ports: ["127.0.0.1:${PORT_0}:9092", "127.0.0.1:${CONSOLE_PORT_0:-24080}:8080"]
     volumes: ["broker-0-data:/var/lib/odradek/data"]
 
   broker-1:
     <<: *broker
+    image: ${ODRADEK_IMAGE}-broker-1:${ODRADEK_VERSION}
     hostname: broker-1
     environment:
       <<: *settings
       KAFKA_BROKER_ID: "1"
       KAFKA_BROKER_RACK: rack-b
-      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-1:19092,EXTERNAL://localhost:${PORT_1}
-    ports: ["127.0.0.1:${PORT_1}:9092"]
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-1:19092,EXTERNAL://127.0.0.1:${PORT_1}
+    ports: ["127.0.0.1:${PORT_1}:9092", "127.0.0.1:${CONSOLE_PORT_1:-24081}:8080"]
     volumes: ["broker-1-data:/var/lib/odradek/data"]
 
   broker-2:
     <<: *broker
+    image: ${ODRADEK_IMAGE}-broker-2:${ODRADEK_VERSION}
     hostname: broker-2
     environment:
       <<: *settings
       KAFKA_BROKER_ID: "2"
       KAFKA_BROKER_RACK: rack-c
-      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-2:19092,EXTERNAL://localhost:${PORT_2}
-    ports: ["127.0.0.1:${PORT_2}:9092"]
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-2:19092,EXTERNAL://127.0.0.1:${PORT_2}
+    ports: ["127.0.0.1:${PORT_2}:9092", "127.0.0.1:${CONSOLE_PORT_2:-24082}:8080"]
     volumes: ["broker-2-data:/var/lib/odradek/data"]
 
-  # It has its own image, because the `schemas` extra would make the brokers' much larger.
   registry:
     <<: *broker
     image: ${ODRADEK_IMAGE}-registry:${ODRADEK_VERSION}
-    build:
-      context: ..
-      dockerfile: docker/Dockerfile
-      args:
-        <<: *arguments
-        EXTRAS: "[schemas]"
     hostname: registry
     command:
       - odradek
@@ -127,7 +140,8 @@ services:
 
   # `make cluster-migration`: a volume that was Apache Kafka's becomes that of the user of our image.
   data-owner:
-    image: ${ODRADEK_IMAGE}:${ODRADEK_VERSION}
+    image: ${ODRADEK_IMAGE}-broker-0:${ODRADEK_VERSION}
+    pull_policy: never
     profiles: [migration]
     user: "0"
     network_mode: none
@@ -143,6 +157,7 @@ networks:
 volumes:
   zookeeper-data: {}
   zookeeper-datalog: {}
+  zookeeper-logs: {}
   broker-0-data: {}
   broker-1-data: {}
   broker-2-data: {}

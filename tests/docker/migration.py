@@ -13,7 +13,7 @@ from tests.docker.engine import BASE_TAG, Engine
 from tests.docker.stack import SERVICES, Stack, busy
 
 pytestmark = pytest.mark.timeout(1200)
-OURS = f"odradek-test:{VERSION}"
+OURS = [f"odradek-test-{service}:{VERSION}" for service in SERVICES]
 
 
 def test_from_kafka_by_way_of_a_mixed_cluster(docker: Engine, kafka_image: str) -> None:
@@ -32,9 +32,9 @@ def test_from_kafka_by_way_of_a_mixed_cluster(docker: Engine, kafka_image: str) 
         with busy(stack, "moved"):
             stack.replace("--own-data", "--broker", "0")
             images = {service: stack.inspect(service)["Config"]["Image"] for service in SERVICES}
-            assert images == {"broker-0": OURS, "broker-1": kafka_image, "broker-2": kafka_image}
+            assert images == {"broker-0": OURS[0], "broker-1": kafka_image, "broker-2": kafka_image}
             stack.replace("--own-data", "--broker", "1", "--broker", "2")
-        assert {stack.inspect(service)["Config"]["Image"] for service in SERVICES} == {OURS}
+        assert {stack.inspect(service)["Config"]["Image"] for service in SERVICES} == set(OURS)
     finally:
         stack.down()
     assert stack.left_behind() == ""

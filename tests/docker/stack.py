@@ -48,7 +48,8 @@ class Stack:
     ) -> None:
         self.engine = engine
         self.project = f"odradek-test-{next(_names)}"
-        *self.ports, self.registry_port = free_ports(4)
+        self.registry_port, *ports = free_ports(7)
+        self.ports, self.console_ports = ports[:3], ports[3:]
         self.files = (begins_with, *files)
         self.variables = {
             "COMPOSE_PROJECT_NAME": self.project,
@@ -62,12 +63,13 @@ class Stack:
             **({"SECURITY_DIRECTORY": str(security_directory)} if security_directory else {}),
             **({"KAFKA_IMAGE": kafka_image} if kafka_image else {}),
             **{f"PORT_{n}": str(port) for n, port in enumerate(self.ports)},
+            **{f"CONSOLE_PORT_{n}": str(port) for n, port in enumerate(self.console_ports)},
         }
 
     @property
     def bootstrap(self) -> str:
         """Addresses as seen from the host."""
-        return ",".join(f"localhost:{port}" for port in self.ports)
+        return ",".join(f"127.0.0.1:{port}" for port in self.ports)
 
     def compose(self, *arguments: str, check: bool = True, timeout_s: float = 600) -> str:
         """Run docker-compose on the project."""
@@ -112,7 +114,7 @@ class Stack:
     def replace(self, *options: str) -> None:
         """As `make cluster-upgrade` and `make cluster-migration` do: build, and replace brokers one by one."""
         self.files = ("docker-compose.yml",)
-        self.compose("build", "broker-0")
+        self.compose("build", *SERVICES)
         files = [item for name in self.files for item in ("-f", str(ROOT / "docker" / name))]
         with _environment(self.engine, {**self.variables, **python_environment()}):
             rolling = [sys.executable, "-m", "odradek.cli.rolling", "-b", self.bootstrap, *options]
@@ -136,6 +138,12 @@ class Stack:
         """Containers, network and volumes go."""
         self.compose("down", "--volumes", "--remove-orphans", "--timeout", "30", check=False)
 
+    def make(self, *arguments: str) -> str:
+        """Run a target of the Makefile on the project, with the test's Python and wheelhouse."""
+        options = [f"COMPOSE={' '.join(compose_command())}", f"VENV={sys.prefix}", "--old-file=wheelhouse-if-used"]
+        with _environment(self.engine, self.variables):
+            return self.engine.run("make", *options, *arguments).stdout
+
     def left_behind(self) -> str:
         """Containers, volumes and networks of the project that are still there."""
         label = f"label=com.docker.compose.project={self.project}"
@@ -157,17 +165,6 @@ class Stack:
         )
         assert done.returncode == 0, f"{command} in {service}: {done.stdout}\n{done.stderr}"
         return done.stdout
-
-    def image_bytes(self, service: str) -> int:
-        """Size of the image of a service beyond its base image."""
-        sizes = [
-            int(self.engine.run("docker", "image", "inspect", "--format", "{{.Size}}", image).stdout)
-            for image in (
-                self.engine.run("docker", "inspect", "--format", "{{.Image}}", self.container(service)).stdout.strip(),
-                self.variables["BASE_IMAGE"],
-            )
-        ]
-        return sizes[0] - sizes[1]
 
     def spark(self, *arguments: str) -> str:
         """Build the Spark image and run a job of spark_jobs in its container; what it printed."""

@@ -42,7 +42,7 @@ def test_the_schema_registry(stack):
     assert stack.exec("broker-0", "odradek", "schemas", "list", "--schema-registry=http://registry:8081").split() == [
         "orders-value"
     ]
-    assert stack.image_bytes("broker-0") < 60_000_000
+    assert stack.make("cluster-up").endswith(f"ready: bootstrap.servers={stack.bootstrap}\n")
 
 
 def test_life_of_the_cluster(stack: Stack, spark_wheelhouse: Callable[[], None]) -> None:
@@ -61,8 +61,7 @@ def test_life_of_the_cluster(stack: Stack, spark_wheelhouse: Callable[[], None])
     )
     assert sorted(shown.split()) == ["a", "b"]
 
-    # The image: small, not root, nothing to be written but the volume and memory, and it says how it is.
-    assert stack.image_bytes("broker-0") < 60_000_000
+    # The image: not root, nothing to be written but the volume and memory, and it says how it is.
     native = "from odradek.log.records._summary import IS_NATIVE; print(IS_NATIVE)"
     assert stack.exec("broker-0", "python", "-c", native).strip() == "True"
     assert stack.exec("broker-0", "id", "-u").strip() == "10001"
@@ -95,7 +94,7 @@ def test_life_of_the_cluster(stack: Stack, spark_wheelhouse: Callable[[], None])
         stack.replace()
     for service in SERVICES:
         container = stack.inspect(service)["Config"]
-        assert container["Image"] == "odradek-test:next"
+        assert container["Image"] == f"odradek-test-{service}:next"
         assert container["Labels"]["org.opencontainers.image.version"] == "next"
 
     # docker stop is a controlled shutdown.
@@ -156,7 +155,10 @@ def test_a_secured_cluster(secured: Stack, tmp_path: Path) -> None:
         registry.login = name, config["sasl.password"]
         assert registry.try_register("orders-value", avro("Order", "id")).status == status
     assert registry.get("/subjects") == ["orders-value"]
-    secured.down()
+    for port in secured.console_ports:
+        with pytest.raises(ConnectionError):
+            Rest(f"http://127.0.0.1:{port}").call("GET", "/metrics")
+    secured.make("cluster-down", "KEEP_DATA=no")
     assert secured.left_behind() == ""
 
 
@@ -185,6 +187,10 @@ def test_the_image_in_place_of_another(docker: Engine) -> None:
     image, name, port = "odradek-test:alone", "odradek-test-alone", free_ports(1)[0]
     arguments = (f"--build-arg=BASE_IMAGE={BASE_TAG}", "--build-arg=PIP_ARGS=--no-index")
     docker.run("docker", "build", "-q", "-f", "docker/Dockerfile", "-t", image, *arguments, ".")
+    size, base = map(
+        int, docker.run("docker", "image", "inspect", "--format={{.Size}}", image, BASE_TAG).stdout.split()
+    )
+    assert size - base < 60_000_000
     volume = f"--volume={name}:/bitnami/kafka"
 
     def inside(script: str) -> str:
@@ -211,6 +217,9 @@ def test_the_image_in_place_of_another(docker: Engine) -> None:
         start(image)  # no variables
         assert "orders-0" in inside("ls /bitnami/kafka/data").split()
         assert "orders" in inside("nc -z localhost 9092 && kafka-topics.sh --bootstrap-server localhost:9092 --list")
+        init = ("kafka-topics", "--bootstrap-server", "localhost:9092", "--create", "--topic", "prices")
+        docker.run("docker", "run", "--rm", f"--network=container:{name}", image, *init)
+        assert inside("odradek topics list").split() == ["orders", "prices"]
         stop()
 
         refused = docker.run("docker", "run", "--rm", "--user=1001", volume, image, check=False)
