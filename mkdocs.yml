@@ -73,6 +73,7 @@ nav:
       - Exporting and importing offsets: command-line/offsets.md
       - Schema registries: command-line/schemas.md
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md
+      - Kafka's tools in the image: command-line/kafka-tools.md
   - Schema registry:
       - Overview: registry/README.md
       - Managing schemas: registry/command-line.md
@@ -97,6 +98,7 @@ nav:
       - Installing a cluster: operations/installation.md
       - Troubleshooting: operations/troubleshooting.md
       - Container image: operations/image.md
+      - Compose cluster: operations/compose.md
       - Embedded ZooKeeper: operations/zookeeper.md
       - Tiered storage: operations/tiered-storage.md
       - Using every core: operations/processes.md

@@ -32,6 +32,7 @@ SPECIAL = {
     "spark-versions": ({"ODRADEK_TEST_ALL_SPARKS": "1"}, [*_BY_TEST, "tests/spark/test_releases.py"]),
     "spark-tables": ({}, [f"tests/spark/{name}.py" for name in _TABLE_FILES]),
     "migration": ({}, ["tests/docker/migration.py"]),
+    "first-hour": ({}, ["tests/docker/first_hour.py"]),
     "commands": ({}, [*_BY_TEST, "-m", "long", "tests/commands"]),
 }
 """Variables and pytest arguments of the suites that are not simply the long tests of some files."""

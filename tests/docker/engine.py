@@ -37,7 +37,7 @@ class Engine:
         self.environment = {**os.environ, **environment}
 
     def run(
-        self, *command: str, timeout_s: float = 600, stdin: Path | None = None, check: bool = True
+        self, *command: str, timeout_s: float = 600, stdin: Path | None = None, check: bool = True, cwd: Path = ROOT
     ) -> subprocess.CompletedProcess[str]:
         """Run a command with this engine's environment; failures show its output."""
         with contextlib.ExitStack() as stack:
@@ -45,7 +45,7 @@ class Engine:
             done = subprocess.run(
                 command,
                 env=self.environment,
-                cwd=ROOT,
+                cwd=cwd,
                 stdin=source,
                 capture_output=True,
                 text=True,
@@ -80,6 +80,13 @@ def engine(directory: Path) -> Iterator[Engine]:
     if existing.run("docker", "info", check=False, timeout_s=30).returncode == 0:
         yield existing
         return
+    with own_engine(directory, [f"--storage-driver={storage_driver(directory)}"], {}) as own:
+        yield own
+
+
+@contextlib.contextmanager
+def own_engine(directory: Path, options: Sequence[str], environment: dict[str, str]) -> Iterator[Engine]:
+    """Starts `dockerd`. The environment is for it and its clients. Raises EngineUnavailableError."""
     if shutil.which("dockerd") is None or os.geteuid() != 0:
         raise EngineUnavailableError("no Docker engine answers, and starting dockerd needs root and docker.io")
     socket = f"unix://{directory}/docker.sock"
@@ -87,7 +94,7 @@ def engine(directory: Path) -> Iterator[Engine]:
         "dockerd",
         [
             "dockerd",
-            f"--storage-driver={storage_driver(directory)}",
+            *options,
             f"--data-root={directory}/data",
             f"--exec-root={directory}/exec",
             f"--pidfile={directory}/docker.pid",
@@ -95,8 +102,9 @@ def engine(directory: Path) -> Iterator[Engine]:
             socket,
         ],
         directory / "dockerd.log",
+        environment=environment,
     )
-    own = Engine({"DOCKER_HOST": socket, "COMPOSE_HTTP_TIMEOUT": "300"})
+    own = Engine({**environment, "DOCKER_HOST": socket, "COMPOSE_HTTP_TIMEOUT": "300"})
     try:
 
         def answers() -> bool:
