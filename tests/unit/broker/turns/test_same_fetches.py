@@ -34,6 +34,7 @@ SETTINGS = {
     "super.users": "User:ANONYMOUS;User:admin",
     "transaction.partition.verification.enable": "false",
     "replica.lag.time.max.ms": "3600000",
+    "log.retention.ms": "-1",
 }
 PARTITIONS = 4
 T0 = 1_700_000_000_000
