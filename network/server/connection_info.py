@@ -37,10 +37,12 @@ class ConnectionInfo:
         "api_key",
         "client_host",
         "expired_holds_ms",
+        "hung_up_ms",
         "id",
         "is_closing",
         "listener_name",
         "on_close",
+        "on_hang_up",
         "opened_ns",
         "patience_ms",
         "principal",
@@ -72,6 +74,11 @@ class ConnectionInfo:
         self.provisional: Callable[[], bool] | None = None
         self.on_close: Callable[[str], None] | None = None
         """Called with `id` when the connection has closed, on the processor's thread; must not block."""
+        self.hung_up_ms: int | None = None
+        """When the peer was seen to close or reset it, by the monotonic clock. None if the broker closed it first."""
+        self.on_hang_up: dict[object, Callable[[], None]] = {}
+        """By their owners, the functions that the processor calls once it has set `hung_up_ms`. They must not block.
+        Lock-free: an owner adds its function and then reads `hung_up_ms`, and the processor iterates over a copy."""
         self.opened_ns = 0
         """When the connection was accepted, by the monotonic clock."""
         self.is_closing = False

@@ -187,6 +187,26 @@ class ConnectionTable:
         else:
             self.close(connection, reason, level)
 
+    def close_at_end_of_input(self, connection: ServerConnection, where: str = "", level: int = logging.DEBUG) -> None:
+        """A read has returned nothing, because of the peer or of `ServerConnection.end_input`."""
+        self.note_hang_up(connection)
+        cause = "for an earlier request" if connection.info.is_closing else "by the peer"
+        self.close_in_order(connection, f"closed {cause}{where}", level)
+
+    def close_lost(self, connection: ServerConnection, error: OSError, when: str = "") -> None:
+        """A read or a write has failed. Only a reset is the peer's doing; a timeout, for example, is mere silence."""
+        if isinstance(error, ConnectionResetError | BrokenPipeError):
+            self.note_hang_up(connection)
+        self.close(connection, f"lost{when}: {error}", logging.DEBUG)
+
+    def note_hang_up(self, connection: ServerConnection) -> None:
+        """The peer has closed its side. That does not count once the broker has decided to close the connection."""
+        info = connection.info
+        if info.hung_up_ms is None and not info.is_closing and not connection.flow.pauses & (CLOSING | DRAINING):
+            info.hung_up_ms = self._now() // _MS
+            for notify in info.on_hang_up.copy().values():
+                notify()
+
     def release(self, connection: ServerConnection) -> None:
         try:
             connection.transport.close()

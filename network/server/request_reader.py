@@ -18,6 +18,7 @@ from odradek.network.server.inline import InlineRule
 from odradek.network.server.refusal import unserved
 from odradek.network.server.request import Request
 from odradek.network.server.request_channel import RequestChannel
+from odradek.network.server.response_writer import _has_hung_up
 from odradek.network.server.server_connection import KnownHeader, ServerConnection
 from odradek.network.server.turn import MAX_GROUPED_BYTES, Turn
 from odradek.timer.news import News
@@ -109,7 +110,7 @@ class RequestReader(Admission):
             except BlockingIOError:
                 continue
             except OSError as error:
-                self._table.close(connection, f"lost: {error}", logging.DEBUG)
+                self._table.close_lost(connection, error)
                 continue
             size, start, correlation_id = _START(scratch)
             if size + 4 == count <= self._short and start == known[0]:
@@ -152,6 +153,8 @@ class RequestReader(Admission):
         """Read and serve what has come; `count` bytes of it are in the scratch buffer already."""
         if connection.flow.pauses or connection.ahead is not None:
             self._table.stop_reading(connection)  # until `resume`
+            if connection.info.on_hang_up and not connection.closed and _has_hung_up(connection.fd):
+                self._table.note_hang_up(connection)
             return
         connection.last_header = None
         try:
@@ -168,7 +171,7 @@ class RequestReader(Admission):
         except BlockingIOError:
             pass
         except OSError as error:
-            self._table.close(connection, f"lost: {error}", logging.DEBUG)
+            self._table.close_lost(connection, error)
         except Exception:
             logger.exception("closing %s", connection.info.id)
             self._table.close(connection)
@@ -239,7 +242,7 @@ class RequestReader(Admission):
             if self._joined is connection and connection.authenticator is None:
                 self._remember_header(connection, connection.flow.owed[-1])
         elif count == 0:
-            self._table.close_in_order(connection, "closed by the peer", logging.DEBUG)
+            self._table.close_at_end_of_input(connection)
         elif count > 4 and _SIZE(scratch)[0] > count - 4 and not connection.rest:
             # The beginning of a large request, which goes from here into a buffer of its own.
             connection.ahead = scratch[:count]
@@ -273,7 +276,7 @@ class RequestReader(Admission):
             while filled < size:
                 count = connection.recv_into(body[filled:])
                 if count == 0:
-                    self._table.close_in_order(connection, f"closed by the peer within a request of {size} bytes")
+                    self._table.close_at_end_of_input(connection, f" within a request of {size} bytes", logging.INFO)
                     return
                 filled += count
         finally:

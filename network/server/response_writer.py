@@ -269,7 +269,7 @@ class ResponseWriter:
                 sent = 0
             except OSError as error:
                 self._record(request, self.now_ns())
-                self._table.close(connection, f"lost while responding: {error}", logging.DEBUG)
+                self._table.close_lost(connection, error, " while responding")
                 return
             if sent == len(parts[0]):
                 self._record(request, self.now_ns())
@@ -352,7 +352,7 @@ class ResponseWriter:
         if isinstance(error, ShortFile):
             self._table.close(connection, str(error), logging.ERROR)
         elif isinstance(error, OSError):
-            self._table.close(connection, f"lost while responding: {error}", logging.DEBUG)
+            self._table.close_lost(connection, error, " while responding")
         else:
             logger.error("closing %s: cannot read the data for its response", connection.info.id, exc_info=error)
             self._table.close(connection)

@@ -111,7 +111,7 @@ class ServerConnection(FlowNames):
         return self.info.patience_ms is not None and self.info.api_key == ApiKey.FETCH
 
     def end_input(self) -> None:
-        """From now on it reads as if the peer had closed it after the bytes that have arrived."""
+        """The broker ends the input after the bytes that have arrived. `info.is_closing` tells that from a hang-up."""
         arrived, piece = BytesIO(), memoryview(bytearray(64 << 10))
         with suppress(OSError):
             while arrived.tell() < _ARRIVED_BYTES and (count := self.recv_into(piece)):
