@@ -10,6 +10,7 @@ Versions: 1 subscriptions by regular expression, and member ids that the client 
 from __future__ import annotations
 
 from odradek.broker.config.kafka4 import consumer_protocol_switch
+from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.consumer.model import by_topic, from_topics
 from odradek.broker.groups.consumer.requests import HeartbeatRequest, HeartbeatResult
 from odradek.broker.requests._access import require
@@ -33,6 +34,8 @@ def handle(call: Call[ConsumerGroupHeartbeatRequest]) -> None:
         refuse_disabled(call, f"group.protocol=consumer needs {consumer_protocol_switch(call.broker.config)}")
     request = call.request
     require_group(call, Operation.READ, request.group_id)
+    if departures := coordinator.departures:
+        departures.note(Sign.HEARTBEAT, call.connection, request.group_id, request.member_id)
     for topic in request.subscribed_topic_names or ():
         require(call, Operation.DESCRIBE, ResourceType.TOPIC, topic)
     heartbeat = HeartbeatRequest(
@@ -53,7 +56,13 @@ def handle(call: Call[ConsumerGroupHeartbeatRequest]) -> None:
         # Other authorizers report no changes; `group.consumer.regex.refresh.interval.ms` covers them.
         acl_version=getattr(call.broker.authorizer, "acl_version", 0),
     )
-    coordinator.consumer_group_heartbeat(heartbeat, lambda result: call.respond(_response(result)))
+
+    def respond(result: HeartbeatResult) -> None:
+        if departures and request.member_epoch == 0 and result.member_id:
+            departures.note(Sign.JOIN, call.connection, request.group_id, result.member_id)
+        call.respond(_response(result))
+
+    coordinator.consumer_group_heartbeat(heartbeat, respond)
 
 
 def _response(result: HeartbeatResult) -> ConsumerGroupHeartbeatResponse:

@@ -6,6 +6,7 @@ Versions: 1 throttle time; 2 a throttled client waits by itself (KIP-219); 3 ins
 
 from __future__ import annotations
 
+from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.classic import requests
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.requests.group_checks import _busy_group, require_group, require_static_members
@@ -21,6 +22,8 @@ def handle(call: Call[HeartbeatRequest]) -> HeartbeatResponse:
     request = call.request
     require_static_members(call, request.group_instance_id)
     require_group(call, Operation.READ, request.group_id)
+    if departures := call.broker.group_coordinator.departures:
+        departures.note(Sign.HEARTBEAT, call.connection, request.group_id, request.member_id)
     group = _busy_group(call.broker, request.group_id)
     if isinstance(group, ClassicGroup) and not call.broker.replica_manager.disks.is_free(group.lock):
         # A write of the group hangs with its lock. The session's timer needs the lock too, and will find this.

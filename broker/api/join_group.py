@@ -9,6 +9,9 @@ protocol name that may be null; 8 reason (KIP-800); 9 a leader that must not ass
 
 from __future__ import annotations
 
+from functools import partial
+
+from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.classic.requests import JoinRequest, JoinResult
 from odradek.broker.requests.group_checks import java_address, require_group, require_static_members
 from odradek.broker.requests.registry import Call, api
@@ -27,6 +30,10 @@ def handle(call: Call[JoinGroupRequest]) -> None:
     request, version = call.request, call.version
     require_static_members(call, request.group_instance_id)
     require_group(call, Operation.READ, request.group_id)
+    note = None
+    if departures := call.broker.group_coordinator.departures:
+        note = partial(departures.note, Sign.JOIN, call.connection, request.group_id)
+        note(request.member_id)
     call.broker.group_coordinator.join_group(
         JoinRequest(
             group_id=request.group_id,
@@ -41,6 +48,7 @@ def handle(call: Call[JoinGroupRequest]) -> None:
             require_known_member_id=version >= 4,
             skips_assignment=version >= 9,
             reason=request.reason,
+            on_admitted=note,
         ),
         lambda result: call.respond(_response(version, result)),
     )

@@ -8,6 +8,7 @@ Versions: 1 throttle time; 2 a throttled client waits by itself (KIP-219); 3 sta
 
 from __future__ import annotations
 
+from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.classic.requests import SyncRequest, SyncResult
 from odradek.broker.requests.group_checks import require_group, require_static_members
 from odradek.broker.requests.registry import Call, api
@@ -24,6 +25,8 @@ def handle(call: Call[SyncGroupRequest]) -> None:
     if call.version >= 5 and (request.protocol_type is None or request.protocol_name is None):
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     require_group(call, Operation.READ, request.group_id)
+    if departures := call.broker.group_coordinator.departures:
+        departures.note(Sign.SYNC, call.connection, request.group_id, request.member_id)
 
     def respond(result: SyncResult) -> None:
         call.respond(

@@ -12,6 +12,7 @@ from collections.abc import Callable
 
 from odradek.broker.coordinator.append_errors import Caller, told
 from odradek.broker.coordinator.batch_verification import Question
+from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.offsets.commits import Offsets, Results
 from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
@@ -50,6 +51,8 @@ def handle(call: Call[TxnOffsetCommitRequest]) -> None:
     request = call.request
     require(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id)
     require_group(call, Operation.READ, request.group_id)
+    if departures := call.broker.group_coordinator.departures:
+        departures.note(Sign.OFFSETS, call.connection, request.group_id, request.member_id)
     now, snapshot = call.broker.clock.wall_ms(), call.broker.metadata_cache.snapshot
     topics = request.topics
     if call.version >= _TOPIC_IDS_VERSION:

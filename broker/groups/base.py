@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from enum import Enum
 from typing import ClassVar, NamedTuple, Protocol, Self, TypeVar
 
+from odradek.broker.groups._presence import Presence
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import GroupOffsets
 from odradek.log.topic_partition import TopicPartition
@@ -107,10 +108,18 @@ class GroupBase(Group):
     successor_types = frozenset({GroupType.CLASSIC, GroupType.CONSUMER})
 
     offsets: GroupOffsets
+    presences: dict[str, Presence]
+    """By member id. It is not stored, and stays empty without `odradek.group.disconnect.grace.ms`."""
 
     def __init__(self, group_id: str, successor_of: Group | None = None) -> None:
         super().__init__(group_id, successor_of)
         self.offsets = successor_of.offsets if isinstance(successor_of, GroupBase) else GroupOffsets(group_id)
+        self.presences = successor_of.presences if isinstance(successor_of, GroupBase) else {}
+
+    def forget_presence(self, member_id: str) -> None:
+        """Stop watching the connections of a member that has gone."""
+        if (presence := self.presences.pop(member_id, None)) is not None:
+            presence.end()
 
     @abstractmethod
     def commit_error(self, committer: Committer) -> ErrorCode:

@@ -44,6 +44,7 @@ class GroupConfig:
     commit_required_acks: int = -1
     compression_codec: int = 0
     versions: ValueVersions = field(default_factory=ValueVersions)
+    disconnect_grace_ms: int = 0
 
     def allows_session_timeout(self, timeout_ms: int) -> bool:
         """Whether a member may have this session timeout."""
@@ -64,4 +65,5 @@ class GroupConfig:
             commit_required_acks=config.get_int("offsets.commit.required.acks"),
             compression_codec=config.get_int("offsets.topic.compression.codec"),
             versions=ValueVersions.for_protocol(config.version.at_least),
+            disconnect_grace_ms=config.get_int("odradek.group.disconnect.grace.ms"),
         )

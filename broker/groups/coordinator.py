@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
 from odradek.broker.coordinator.ownership import _retry_delay_ms
+from odradek.broker.groups._departures import Departures
 from odradek.broker.groups._lanes import Lanes
 from odradek.broker.groups.admin import GroupAdmin
 from odradek.broker.groups.base import GroupBase, GroupKeeper, GroupType, OffsetsGroupKeeper
@@ -149,6 +150,12 @@ class GroupCoordinator:
             )
         self.offsets = self._new_offset_service(consumer_config)
         self.admin = self._new_admin(_is_free)
+        self.departures = self._new_departures(rebalancer, clock)
+
+    def _new_departures(self, rebalancer: Rebalancer, clock: Clock) -> Departures | None:
+        if not (grace_ms := self.config.disconnect_grace_ms):
+            return None
+        return Departures(self.owned, rebalancer, self.consumer, clock, self._heartbeats.timer, grace_ms)
 
     def _new_offset_service(self, consumer_config: ConsumerGroupConfig) -> OffsetService:
         return OffsetService(
@@ -303,6 +310,9 @@ class GroupCoordinator:
         for group in groups:
             if group.type in self._keepers:
                 self._keepers[group.type].on_unloaded(group)
+            if isinstance(group, GroupBase):
+                for member_id in group.presences.copy():
+                    group.forget_presence(member_id)
 
     def _note_commit(self, group: GroupBase, member_id: str) -> None:
         self._offsets_keepers[group.type].on_commit(group, member_id)

@@ -28,6 +28,9 @@ KEYS: dict[str, str] = {
     "odradek.election.wait.ms": "How long the controller lets a partition wait for a replica that may have more "
     "records, once another replica could lead, in ms. It applies to a last leader that stopped cleanly with "
     "unreplicated acknowledged records, and with min.insync.replicas=1 to all replicas after a restore of ZooKeeper.",
+    "odradek.group.disconnect.grace.ms": "How long a consumer may be silent after it has closed its connection before "
+    "a rebalance stops waiting for it, in ms. It is extended for members with a long heartbeat interval. With 0, a "
+    "rebalance waits for the member's session to expire, as in Apache Kafka.",
     "odradek.http.host": "Address of the HTTP server for metrics, health checks and the console. There is no TLS, and "
     "metrics need no login, so any address other than loopback exposes them to everyone who can reach it.",
     "odradek.http.port": "HTTP port for /metrics, /health/live, /health/ready and /console/; 0 selects a free port. "

@@ -103,6 +103,8 @@ class Joining:
                 self._replace_static(group, instance_id, old_id, new_id, request, callback)
         elif request.require_known_member_id:
             group.pending_members.add(new_id)
+            if request.on_admitted is not None:
+                request.on_admitted(new_id)
             self._rebalancer.start_pending_session(group, new_id, request.session_timeout_ms)
             callback(JoinResult(ErrorCode.MEMBER_ID_REQUIRED, new_id))
         else:
@@ -137,6 +139,8 @@ class Joining:
         if group.is_in(GroupState.PREPARING_REBALANCE) and group.generation_id == 0:
             group.new_member_added = True
         group.add(member, callback)
+        if request.on_admitted is not None:
+            request.on_admitted(member_id)
         # No heartbeats come before the first answer, so this bounds how long a lost client stays.
         self._rebalancer.start_new_member_session(group, member)
         self._rebalancer.rebalance(group, f"member {member_id} joined: {request.reason or 'not provided'}")

@@ -103,6 +103,8 @@ class Rebalancer:
     def _await_joins(self, group: ClassicGroup, occasion: Occasion) -> None:
         self._end_sync_phase(group, occasion.reason)
         self._watch_joins(DelayedJoin(self, group, group.rebalance_timeout_ms), group)
+        for presence in group.presences.copy().values():
+            presence.review()
 
     def _call_back(self, group: ClassicGroup, occasion: Occasion) -> None:
         for member in group:
@@ -225,6 +227,7 @@ class Rebalancer:
         group.answer_join(member, JoinResult(ErrorCode.UNKNOWN_MEMBER_ID))
         group.answer_sync(member, SyncResult(ErrorCode.UNKNOWN_MEMBER_ID))
         group.remove(member.member_id)
+        group.forget_presence(member.member_id)
         self.end_session(group, member)
 
     def remove_pending(self, group: ClassicGroup, member_id: str) -> None:
@@ -235,6 +238,7 @@ class Rebalancer:
     def drop_pending(self, group: ClassicGroup, member_id: str) -> None:
         """Forget an id that was handed out; the caller fires the event."""
         group.pending_members.discard(member_id)
+        group.forget_presence(member_id)
         self._heartbeats.check_and_complete((group.group_id, member_id))
 
     def _dismiss(self, group: ClassicGroup, occasion: Occasion) -> None:

@@ -32,6 +32,8 @@ class JoinRequest:
     require_known_member_id: bool = True
     skips_assignment: bool = True
     reason: str | None = None
+    on_admitted: Callable[[str], None] | None = None
+    """Called with the member id once the group knows it, which can be long before the response."""
 
 
 class JoinMember(NamedTuple):

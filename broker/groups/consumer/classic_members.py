@@ -92,6 +92,8 @@ class ClassicMembers:
         except Exception:
             groups.undo(update)
             raise
+        if request.on_admitted is not None:
+            request.on_admitted(member_id)
         groups.restart_session(group, member_id)
         groups.timers.end_deadline(group, member_id)
         groups.start_deadline(group, member_id, "did not sync in time")

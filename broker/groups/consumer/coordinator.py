@@ -196,6 +196,8 @@ class ConsumerGroupCoordinator:
         before = group.members.get(member_id)
         if before is None:
             logger.info("group %s: member %s joined", group.group_id, member_id)
+            for presence in group.presences.copy().values():
+                presence.note_newcomer()
             is_changed = bool(after.topics or after.regex)
         else:
             is_changed = (before.topics, before.regex) != (after.topics, after.regex)
@@ -292,6 +294,7 @@ class ConsumerGroupCoordinator:
         for member_id in member_ids:
             logger.info("group %s: member %s %s", group.group_id, member_id, reason)
             membership.forget(update, member_id)
+            group.forget_presence(member_id)
             self.timers.end(group, member_id)
         assigning.refresh_epoch(update, self.topics(), self._clock.wall_ms(), is_subscription_changed=True)
         if not group.members:

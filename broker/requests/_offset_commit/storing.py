@@ -11,6 +11,7 @@ from itertools import chain
 from threading import get_ident
 from typing import Any, Final
 
+from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.offsets.commits import Commit, Results
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata, OffsetWithTopicId
 from odradek.broker.groups.offsets.zookeeper import commit_to_zookeeper
@@ -61,6 +62,8 @@ class Commits:
         """
         committer, retention_ms, topics, encoded, _, _ = parsed
         require_group(call, _READ, committer.group_id)
+        if departures := self._broker.group_coordinator.departures:
+            departures.note(Sign.OFFSETS, call.connection, committer.group_id, committer.member_id)
         require_static_members(call, committer.group_instance_id)
         now, version, snapshot = self._now_ms, call.header.api_version, self._snapshot
         # For ever is often the largest number; Kafka's sum overflows then.
@@ -98,6 +101,8 @@ class Commits:
     def repeat(self, call: Call[Any], decision: Decision, numbers: Sequence[int]) -> None:
         """`add` for an authorized request that differs from the decided one only in the `numbers` of its offsets."""
         decision.repeats += 1
+        if departures := self._broker.group_coordinator.departures:
+            departures.note(Sign.OFFSETS, call.connection, decision.committer.group_id, decision.committer.member_id)
         self.waiting[call] = decision.partition, decision.reply
         commit = (
             decision.committer,

@@ -1,0 +1,192 @@
+"""When a member whose peer has closed its connection is removed, and when it stays."""
+
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from odradek.broker.groups._presence import Sign
+from odradek.broker.groups.classic.requests import LeavingMember
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.server.connection_info import ConnectionInfo
+from tests.support.consumer_groups import CONFIG, Client
+from tests.support.groups import Coordinator
+
+GRACE = 5_000
+SESSION = {"session_timeout_ms": 45_000}
+
+
+class World(Coordinator):
+    def __init__(self):
+        config = replace(CONFIG, heartbeat_interval_ms=5_000, **SESSION)
+        super().__init__(consumer_config=config, disconnect_grace_ms=GRACE)
+        self.topics.set("t", 4)
+
+    def connect(self):
+        connection = ConnectionInfo("connection")
+        connection.opened_ns = self.clock.monotonic_ns()
+        return connection
+
+    def hear(self, member, connection=None, sign=Sign.HEARTBEAT):
+        connection = connection or self.connect()
+        self.core.departures.note(sign, connection, "g", member.member_id)
+        return connection
+
+    def hang_up(self, connection):
+        connection.hung_up_ms = self.clock.monotonic_ms()
+        for notify in connection.on_hang_up.values():
+            notify()
+
+    def join_and_die(self, **options):
+        connection = self.connect()
+        note = partial(self.core.departures.note, Sign.JOIN, connection, "g")
+        answer = self.join(on_admitted=note, **SESSION, **options)
+        self.hang_up(connection)
+        return answer
+
+    def lifetime(self, member):
+        """The milliseconds until it is removed, or None if it stays for 15 seconds."""
+        for passed in range(0, 15_000, 100):
+            if member.member_id not in self.owned.find("g").members:
+                return passed
+            self.advance(100)
+        return None
+
+
+@pytest.fixture
+def world():
+    return World()
+
+
+@pytest.fixture
+def member(world):
+    return world.stable(**SESSION)[0]
+
+
+def test_it_is_off_by_default():
+    assert Coordinator().core.departures is None
+
+
+def test_a_rebalance_waits_only_for_the_grace(world, member, caplog):
+    caplog.set_level("INFO")
+    world.hang_up(world.hear(member))
+    successor = world.join()
+    assert world.lifetime(member) == GRACE
+    assert len(successor.value.members) == 1
+    assert "it closed its connection" in caplog.text
+
+
+def test_a_stable_group_keeps_still_until_it_rebalances(world, member):
+    world.hang_up(world.hear(member))
+    assert world.lifetime(member) is None
+    world.join()
+    assert world.lifetime(member) == 100
+
+
+@pytest.mark.parametrize("options", [{"group_instance_id": "one"}, {"protocol_type": "connect"}])
+def test_static_members_and_other_protocols_stay(world, options):
+    (member,) = world.stable(**SESSION, **options)
+    world.hang_up(world.hear(member))
+    world.core.rebalance("g")
+    assert world.lifetime(member) is None
+
+
+def test_a_loaded_member_stays(world, member):
+    connection = world.hear(member)
+    world.hang_up(connection)
+    world.resign()
+    world.elect(2)
+    world.join()
+    assert world.lifetime(member) is None
+    assert not connection.on_hang_up
+
+
+@pytest.mark.parametrize("sign", Sign)
+def test_any_request_on_an_open_connection_is_a_sign_of_life(world, member, sign):
+    world.hang_up(world.hear(member))
+    world.join()
+    world.advance(1_000)
+    second = world.hear(member, sign=sign)
+    assert world.lifetime(member) is None
+    world.hang_up(second)
+    assert world.lifetime(member) == GRACE
+
+
+def test_a_producer_that_commits_and_closes_does_not_count(world, member):
+    world.hear(member)
+    world.hang_up(world.hear(member, sign=Sign.OFFSETS))
+    world.join()
+    assert world.lifetime(member) is None
+
+
+def test_a_late_request_of_an_older_connection_does_not_count(world, member):
+    world.hang_up(old := world.hear(member))
+    world.advance(100)
+    world.hear(member)
+    world.hear(member, old)
+    world.join()
+    assert world.lifetime(member) is None
+
+
+@pytest.mark.parametrize(("gaps", "grace"), [([10_000, 100], 11_500), ([20_000, 1_000, 1_000, 1_000], GRACE)])
+def test_the_grace_exceeds_the_recent_heartbeat_interval(world, member, gaps, grace):
+    connection = world.hear(member)
+    for gap in gaps:
+        world.advance(gap)
+        world.hear(member, connection)
+    world.hang_up(connection)
+    world.join()
+    assert world.lifetime(member) == grace
+
+
+@pytest.mark.parametrize("has_only_an_id", [False, True])
+def test_a_crash_loop_collects_no_members(world, member, has_only_an_id):
+    world.core.rebalance("g")
+    for _ in range(5):
+        world.join_and_die(require_known_member_id=has_only_an_id)
+        world.advance(1_000)
+    world.advance(GRACE)
+    assert len(world.join(member.member_id).value.members) == 1
+    assert not world.owned.find("g").presences
+
+
+def test_a_member_that_died_in_its_join_keeps_no_partitions(world, member):
+    dead = world.join_and_die()
+    world.sync(world.join(member.member_id, **SESSION).value)
+    assert world.state() == "Stable"
+    assert world.lifetime(dead.value) == GRACE
+
+
+def test_a_member_dies_while_its_sync_waits(world, member):
+    follower = world.join(**SESSION)
+    world.join(member.member_id, **SESSION)
+    answer = world.sync(follower.value)
+    world.hang_up(world.hear(follower.value, sign=Sign.SYNC))
+    assert world.lifetime(follower.value) == GRACE
+    assert answer.value.error is ErrorCode.UNKNOWN_MEMBER_ID
+
+
+def test_nothing_is_kept_of_a_member_that_has_left(world, member):
+    connections = [world.hear(member), world.hear(member)]
+    world.leave(LeavingMember(member.member_id))
+    connections.append(world.hear(member))
+    assert not any(each.on_hang_up for each in connections)
+
+
+@pytest.mark.parametrize(("instance_id", "lifetime"), [(None, 6_500), ("one", None)])
+def test_the_consumer_protocol_waits_longer_than_its_interval(world, instance_id, lifetime):
+    member = Client(world, "a", "t", instance_id=instance_id).join()
+    world.hang_up(world.hear(member))
+    Client(world, "b", "t").join()
+    assert world.lifetime(member) == lifetime
+
+
+def test_the_consumer_protocol_needs_a_join_since_the_latest_close(world):
+    member = Client(world, "a", "t").join()
+    world.hang_up(world.hear(member))
+    Client(world, "b", "t").join()
+    world.advance(100)
+    world.hang_up(world.hear(member))
+    assert world.lifetime(member) is None
+    Client(world, "c", "t").join()
+    assert world.lifetime(member) == 100
