@@ -54,6 +54,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--assignor", help="Of the coordinator, for the consumer protocol.")
     parser.add_argument("--instance-id")
     parser.add_argument("--session-timeout-ms", type=int, default=15_000)
+    parser.add_argument("--heartbeat-interval-ms", type=int, default=500)
     parser.add_argument("--max-poll-interval-ms", type=int, default=300_000)
     parser.add_argument("--stall-after", type=int, help="Stop polling after so many records.")
     return parser.parse_args()
@@ -77,7 +78,7 @@ def run_confluent(options: argparse.Namespace) -> None:
             config["group.remote.assignor"] = options.assignor
     else:
         config["session.timeout.ms"] = options.session_timeout_ms
-        config["heartbeat.interval.ms"] = 500
+        config["heartbeat.interval.ms"] = options.heartbeat_interval_ms
         config["partition.assignment.strategy"] = options.strategy
     if options.instance_id:
         config["group.instance.id"] = options.instance_id
@@ -171,7 +172,7 @@ def run_kafka_python(options: argparse.Namespace) -> None:
         auto_offset_reset="earliest",
         enable_auto_commit=False,
         session_timeout_ms=options.session_timeout_ms,
-        heartbeat_interval_ms=500,
+        heartbeat_interval_ms=options.heartbeat_interval_ms,
         max_poll_interval_ms=options.max_poll_interval_ms,
         partition_assignment_strategy=[strategies[options.strategy]],
         metadata_max_age_ms=1_000,
@@ -251,7 +252,7 @@ async def run_aiokafka(options: argparse.Namespace) -> None:
         auto_offset_reset="earliest",
         enable_auto_commit=False,
         session_timeout_ms=options.session_timeout_ms,
-        heartbeat_interval_ms=500,
+        heartbeat_interval_ms=options.heartbeat_interval_ms,
         max_poll_interval_ms=options.max_poll_interval_ms,
         partition_assignment_strategy=(strategies[options.strategy],),
         metadata_max_age_ms=1_000,
