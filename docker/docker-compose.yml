@@ -46,6 +46,8 @@ x-settings: &settings
   # Only for a new cluster. Apache Kafka 3.9 cannot join or take over a cluster that has this feature.
   KAFKA_ODRADEK_INITIAL_FEATURES: kafka4
   KAFKA_ZOOKEEPER_SESSION_TIMEOUT_MS: "6000"
+  # A consumer that is restarted without close() does not wait for its old session.
+  KAFKA_ODRADEK_GROUP_DISCONNECT_GRACE_MS: "5000"
   # A published port's connections do not come from the container's loopback address.
   KAFKA_ODRADEK_HTTP_HOST: 0.0.0.0
   KAFKA_ODRADEK_HTTP_PORT: "8080"

@@ -16,6 +16,7 @@ from urllib.request import urlopen
 
 import pytest
 
+from odradek import Cluster
 from odradek.dev.console_sockets import bind_consoles
 from odradek.dev.processes import free_ports
 from odradek.dev.running import notes_directory, running_clusters
@@ -216,3 +217,16 @@ def test_the_events_are_commands() -> None:
     for words, up in (("stop 1", 1), ("kill 0", 0), ("start 0", 1)):  # the cluster outlives its last broker
         assert run("dev", "broker", *words.split()).code == 0
         assert run("dev", "status", "--json").json[0]["brokers_up"] == up
+
+
+def test_only_a_plain_cluster_passes_over_disconnected_consumers(tmp_path):
+    def graces(directory):
+        (properties,) = directory.rglob("server.properties")
+        return [line.partition("=")[2] for line in properties.read_text().splitlines() if line.startswith(key)]
+
+    key = "odradek.group.disconnect.grace.ms"
+    for grace, options in ("5000", []), ("0", ["--override", f"{key}=0"]):
+        assert detach(*SMALL, "--no-registry", "--data-dir", str(tmp_path / grace), *options).code == 0
+        assert graces(tmp_path / grace) == [grace]
+    with Cluster(1) as controlled:
+        assert graces(controlled.directory) == []
