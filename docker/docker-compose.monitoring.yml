@@ -1,9 +1,10 @@
 # On top of docker-compose.yml: Prometheus and Grafana with a dashboard. `make cluster-monitoring`, then localhost:3000.
-# With docker-compose.secure.yml, name this file last: it opens the brokers' HTTP port again.
+# With docker-compose.secure.yml, it opens the brokers' HTTP port again.
 
 x-http: &http
   environment:
-    KAFKA_ODRADEK_HTTP_HOST: 0.0.0.0
+    # The image applies variables in sorted order, so lower case overrides the secure overlay whichever file is last.
+    KAFKA_odradek_http_host: 0.0.0.0
 
 services:
   broker-0: *http

@@ -49,3 +49,15 @@ def test_a_wheelhouse_is_used_only_if_asked_for_and_current(tmp_path, monkeypatc
         install.main("odradek")
     monkeypatch.setenv("PIP_ARGS", "")
     assert install.main("odradek").endswith(f"--disable-pip-version-check {tmp_path}")
+
+
+@pytest.mark.parametrize(
+    ("overlays", "host"), [("secure", "127.0.0.1"), ("secure monitoring", "0.0.0.0"), ("monitoring secure", "0.0.0.0")]
+)
+def test_only_monitoring_opens_the_http_port_of_a_secure_broker(container, overlays, host):
+    variables = services("docker-compose.yml")["broker-0"]["environment"]
+    for name in overlays.split():
+        variables |= services(f"docker-compose.{name}.yml")["broker-0"]["environment"]
+    del variables["ODRADEK_MOUNTED"]  # the certificates service writes that file
+    settings = container.plan(**variables).settings
+    assert (settings["odradek.http.host"], settings["odradek.console.access"]) == (host, "off")
