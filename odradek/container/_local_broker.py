@@ -27,7 +27,8 @@ def describe(config: KafkaConfig, hostname: str) -> LocalBroker:
     plain = [each for each in advertised if each.security_protocol == "PLAINTEXT"]
     chosen = max(plain or advertised, key=lambda each: each.listener_name == config.inter_broker_listener_name)
     published = {each.listener_name for each in plain if each.host in _LOOPBACK and each != chosen}
-    ports = [each.port for each in config.listeners if each.listener_name in published]
+    is_reachable = chosen.listener_name == config.inter_broker_listener_name
+    ports = [each.port for each in config.listeners if is_reachable and each.listener_name in published]
     return LocalBroker(
         _address(chosen.host or hostname, chosen.port),
         [_address(host, port) for port in ports for host in (*_LOOPBACK, hostname)],

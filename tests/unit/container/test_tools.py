@@ -6,7 +6,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.cli._connection import local_broker, profiles
 from odradek.cli._kafka_tools.table import TOOLS
 from odradek.cli.main import odradek
-from odradek.container._local_broker import FILE_NAME, announce
+from odradek.container._local_broker import FILE_NAME, announce, describe
 from odradek.container.layout import Layout
 from odradek.container.planning import write_files
 from odradek.container.tools import tool_for
@@ -72,3 +72,13 @@ def test_commands_find_the_broker_of_their_container(container, monkeypatch, pro
     assert profiles.find(None, {profiles.SERVERS: "other:1"}).servers == "other:1"
     assert local_broker.reachable("PLAINTEXT://localhost:9092") == for_localhost
     assert local_broker.reachable("other:9092") == "other:9092"
+
+
+def test_only_the_inter_broker_listener_replaces_localhost(container):
+    """The container may have no route to another one, such as a load balancer that waits for its health check."""
+    plan = container.plan(
+        KAFKA_ADVERTISED_LISTENERS="INTERNAL://kafka:9091,PUBLIC://balancer:9094,LOCAL://localhost:9092",
+        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP="INTERNAL:SSL,PUBLIC:PLAINTEXT,LOCAL:PLAINTEXT",
+        KAFKA_INTER_BROKER_LISTENER_NAME="INTERNAL",
+    )
+    assert describe(KafkaConfig(plan.settings), "kafka").for_the_host == []
