@@ -142,7 +142,7 @@ class Stack:
         """Run a target of the Makefile on the project, with the test's Python and wheelhouse."""
         options = [f"COMPOSE={' '.join(compose_command())}", f"VENV={sys.prefix}", "--old-file=wheelhouse-if-used"]
         with _environment(self.engine, self.variables):
-            return self.engine.run("make", *options, *arguments).stdout
+            return self.engine.run("make", "--no-print-directory", *options, *arguments).stdout
 
     def left_behind(self) -> str:
         """Containers, volumes and networks of the project that are still there."""
