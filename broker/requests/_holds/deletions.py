@@ -6,19 +6,24 @@ from collections import OrderedDict
 from typing import Final
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
+from odradek.network.server.request import Request
 from odradek.timer.clock import Clock
 
 MAX_ENTRIES: Final = 10_000
 """Beyond this many names and ids the oldest are forgotten, and count as topics that were never known."""
 MAX_AGE_NS: Final = 300 * 10**9
 """By then clients have refreshed their metadata, so one that uses the name has heard that it is back."""
+RECONNECT_NS: Final = 2 * 10**9
+"""A client's connection that opens this soon after a refusal counts as the successor of the refused one."""
 
 
 class Deletions:
-    """Lock-free: the metadata cache serializes `note`, and a reader makes one look-up."""
+    """Lock-free: the metadata cache serializes `note`, and every other access is one step."""
 
     def __init__(self) -> None:
         self._times_ns: OrderedDict[str | bytes, int] = OrderedDict()
+        self._refusals_ns: dict[int, int] = {}
+        """By the hash of a deletion and a client, the time of its last request that `is_unaware`."""
 
     def note(self, clock: Clock, old: MetadataSnapshot, new: MetadataSnapshot) -> None:
         """Call this before any request can see `new`."""
@@ -34,6 +39,21 @@ class Deletions:
         deleted_ns = self._times_ns.get(topic)
         is_outdated = deleted_ns is not None and isinstance(topic, str) and now_ns - deleted_ns > MAX_AGE_NS
         return None if is_outdated else deleted_ns
+
+    def is_unaware(self, request: Request, name: str, deleted_ns: int) -> bool:
+        """Whether the sender still means the deleted topic, because it was connected during the deletion.
+
+        That also holds after it has reconnected: while the deletion lasts, librdkafka keeps its old metadata.
+        """
+        connection, refusals = request.connection, self._refusals_ns
+        key = hash((name, deleted_ns, connection.client_host, request.header.client_id))
+        refused_ns = refusals.get(key)
+        if connection.opened_ns > (deleted_ns if refused_ns is None else refused_ns + RECONNECT_NS):
+            return False
+        if len(refusals) >= MAX_ENTRIES:
+            refusals.clear()
+        refusals[key] = request.received_ns
+        return True
 
 
 def _only_in(one: MetadataSnapshot, other: MetadataSnapshot) -> list[str | bytes]:

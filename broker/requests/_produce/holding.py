@@ -48,9 +48,10 @@ def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bo
     A producer with `acks=0` that was connected during the deletion goes on writing until its connection closes. Only
     then does it ask for the topic, which may create it, so a hold would add to its losses.
     """
-    if (deleted_ns := broker.holds.deletions.time_ns(topic, produce.request.received_ns)) is None:
+    deletions, request = broker.holds.deletions, produce.request
+    if (deleted_ns := deletions.time_ns(topic, request.received_ns)) is None:
         return True
-    return isinstance(topic, str) and (produce.acks != 0 or produce.request.connection.opened_ns > deleted_ns)
+    return isinstance(topic, str) and not (produce.acks == 0 and deletions.is_unaware(request, topic, deleted_ns))
 
 
 def _is_denied(broker: BrokerContext, produce: Produce) -> bool:

@@ -256,14 +256,10 @@ def write_unacknowledged(connection, *topics):
         connection.send_request(wire.produce_request(topic, wire.batch([b"a"]), acks=0), 9, answered=False)
 
 
-def test_an_unacknowledged_writer_learns_of_a_deletion_at_once(site):
-    def work(client):
-        connection = client.connection(1)
-        connection.call(LATEST, 7)
-        client.ask(4, DeleteTopicsRequest(topic_names=[TP.topic], timeout_ms=BOUND_MS), 5)
-        client.pause(AT_ONCE_MS)
+def test_an_unacknowledged_writer_learns_of_a_deletion_at_once_also_after_it_reconnects(site):
+    def outcome(client):
+        connection, began = client.connection(1), client.clock.monotonic_ms()
         write_unacknowledged(connection, TP.topic)
-        began = client.clock.monotonic_ms()
         client.pause(AT_ONCE_MS)
         try:
             connection.call(LATEST, 7)
@@ -271,8 +267,14 @@ def test_an_unacknowledged_writer_learns_of_a_deletion_at_once(site):
             return "closed", (client.clock.monotonic_ms() - began) // AT_ONCE_MS
         return "open"
 
+    def work(client):
+        client.ask(1, LATEST, 7)
+        client.ask(4, DeleteTopicsRequest(topic_names=[TP.topic], timeout_ms=BOUND_MS), 5)
+        client.pause(AT_ONCE_MS)
+        return [outcome(client) for _ in range(3)]
+
     site.create_topic()
-    assert site.run(work) == ("closed", 1)
+    assert site.run(work) == [("closed", 1)] * 3
 
 
 def test_a_new_connection_waits_for_a_deleted_name_to_return(site):
