@@ -13,10 +13,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.offsets.service import FetchedOffset
 from odradek.broker.groups.offsets.zookeeper import fetch_from_zookeeper
+from odradek.broker.requests._signs_of_life import note_member
 from odradek.broker.requests.group_checks import by_topic, may, partition_error, require_group
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.requests.topic_ids import fill_in_names
@@ -111,8 +111,7 @@ def _fetch(
 ) -> tuple[ErrorCode, _Found]:
     if not may(call, Operation.DESCRIBE, ResourceType.GROUP, group_id):
         return ErrorCode.GROUP_AUTHORIZATION_FAILED, {}
-    if member_id and (departures := call.broker.group_coordinator.departures):
-        departures.note(Sign.OFFSETS, call.connection, group_id, member_id)
+    note_member(call, group_id, member_id)
     offsets = call.broker.group_coordinator.offsets
     if wanted is None:
         error, found = offsets.fetch(group_id, None, call.request.require_stable, member_id, member_epoch)

@@ -52,7 +52,7 @@ def handle(call: Call[TxnOffsetCommitRequest]) -> None:
     require(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id)
     require_group(call, Operation.READ, request.group_id)
     if departures := call.broker.group_coordinator.departures:
-        departures.note(Sign.OFFSETS, call.connection, request.group_id, request.member_id)
+        departures.note(Sign.OTHER, call.connection, request.group_id, request.member_id)
     now, snapshot = call.broker.clock.wall_ms(), call.broker.metadata_cache.snapshot
     topics = request.topics
     if call.version >= _TOPIC_IDS_VERSION:

@@ -7,7 +7,7 @@ A member is checked when its grace ends, and again when its group may have begun
 | classic | it rebalances, or the member has not asked for the assignment of this generation |
 | consumer | another member has joined since the close |
 
-Only a request creates a member's `Presence`, so a member that was merely loaded keeps its whole session.
+Only a join, sync or heartbeat creates a `Presence`, so a member that was merely loaded keeps its whole session.
 """
 
 from __future__ import annotations
@@ -52,6 +52,8 @@ class Departures:
         if not _has_dynamic_member(group, member_id):
             return
         if (presence := group.presences.get(member_id)) is None:
+            if sign is Sign.OTHER:
+                return
             presence = Presence(self.clock, self.timer, self.grace_ms, partial(self._check, group_id, member_id))
             presence = group.presences.setdefault(member_id, presence)
         interval_ms = None

@@ -23,7 +23,8 @@ class Sign(Enum):
     JOIN = auto()
     SYNC = auto()
     HEARTBEAT = auto()
-    OFFSETS = auto()
+    OTHER = auto()
+    """A request for offsets, or any that is not served yet. Its connection need not be the consumer's own."""
 
 
 class _Check(TimerTask):
@@ -38,7 +39,7 @@ class _Check(TimerTask):
 class Presence:
     """Thread-safe without the group's lock, for which an event loop must not wait.
 
-    It watches the connection of the member's latest request, and that of its latest join, sync or heartbeat. The peer
+    It watches the connection of the member's latest request, and the newest with a join, sync or heartbeat. The peer
     must have closed both, because a commit can come from a producer that ends before its consumer.
     """
 
@@ -61,12 +62,13 @@ class Presence:
         with self._lock:
             self._heard_ms = self._now_ms()
             own = self._connections[0] if self._connections else connection
-            is_overtaken = connection.hung_up_ms is not None and connection.opened_ns < own.opened_ns
-            if not is_overtaken:
-                self._watch(own if sign is Sign.OFFSETS else connection, connection)
+            is_older = connection.opened_ns < own.opened_ns  # its request may have been overtaken
+            if not is_older or connection.hung_up_ms is None:
+                keeps_own = sign is Sign.OTHER or (is_older and own.hung_up_ms is None)
+                self._watch(own if keeps_own else connection, connection)
             if interval_ms is not None:
                 self._gaps_ms = (interval_ms,)
-            elif sign is not Sign.OFFSETS:
+            elif sign is not Sign.OTHER:
                 self._measure(sign)
         self.review()  # the connection may have closed before it was watched
 

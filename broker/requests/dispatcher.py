@@ -18,6 +18,7 @@ from odradek.broker.requests._failures import fail_call, refuse_malformed
 from odradek.broker.requests._group_gate import GATED, GroupGate
 from odradek.broker.requests._holds.coordinators import GROUP_APIS, holds_for_groups
 from odradek.broker.requests._holds.purgatory import resumes
+from odradek.broker.requests._signs_of_life import note_unserved
 from odradek.broker.requests.broker_requests import is_from_broker
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call
@@ -86,8 +87,10 @@ class Dispatcher:
                 return
             request.connection.provisional = None
         if (is_taken := self._broker.stall_gate) is not None and is_taken(call):
+            note_unserved(call)
             return
         if header.api_key in GATED and self._group_gate.takes(call):
+            note_unserved(call)
             return
         if handler.needs_brokers and self._broker.start_gate.holds(lambda: self._serve(call, handler)):
             return

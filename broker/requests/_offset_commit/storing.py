@@ -63,7 +63,7 @@ class Commits:
         committer, retention_ms, topics, encoded, _, _ = parsed
         require_group(call, _READ, committer.group_id)
         if departures := self._broker.group_coordinator.departures:
-            departures.note(Sign.OFFSETS, call.connection, committer.group_id, committer.member_id)
+            departures.note(Sign.OTHER, call.connection, committer.group_id, committer.member_id)
         require_static_members(call, committer.group_instance_id)
         now, version, snapshot = self._now_ms, call.header.api_version, self._snapshot
         # For ever is often the largest number; Kafka's sum overflows then.
@@ -102,7 +102,7 @@ class Commits:
         """`add` for an authorized request that differs from the decided one only in the `numbers` of its offsets."""
         decision.repeats += 1
         if departures := self._broker.group_coordinator.departures:
-            departures.note(Sign.OFFSETS, call.connection, decision.committer.group_id, decision.committer.member_id)
+            departures.note(Sign.OTHER, call.connection, decision.committer.group_id, decision.committer.member_id)
         self.waiting[call] = decision.partition, decision.reply
         commit = (
             decision.committer,

@@ -2,12 +2,21 @@
 
 from dataclasses import replace
 from functools import partial
+from unittest.mock import Mock
 
 import pytest
 
+from odradek.broker.api import offset_fetch
 from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.classic.requests import LeavingMember
+from odradek.broker.requests import _group_gate
+from odradek.broker.requests.dispatcher import Dispatcher
+from odradek.broker.security.authorization import Operation
+from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.header import RequestHeader
+from odradek.network.protocol.messages.join_group import JoinGroupRequest
+from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.network.server.connection_info import ConnectionInfo
 from tests.support.consumer_groups import CONFIG, Client
 from tests.support.groups import Coordinator
@@ -43,6 +52,14 @@ class World(Coordinator):
         answer = self.join(on_admitted=note, **SESSION, **options)
         self.hang_up(connection)
         return answer
+
+    def dispatch(self, key, message, allowed, handle=None, stall_gate=None):
+        """Send a request on a new connection, as a user with the `allowed` operations."""
+        authorizer = Mock(allows_everything=False, authorize=lambda _, operation, *rest, **more: operation in allowed)
+        broker = Mock(group_coordinator=self.core, authorizer=authorizer, stall_gate=stall_gate)
+        handler = Mock(min_version=9, max_version=9, needs_brokers=False, handle=handle)
+        request = Mock(held=None, header=RequestHeader(key, 9, 1, ""), message=message, connection=self.connect())
+        Dispatcher(broker, {key: handler}).handle(request)
 
     def lifetime(self, member):
         """The milliseconds until it is removed, or None if it stays for 15 seconds."""
@@ -114,7 +131,7 @@ def test_any_request_on_an_open_connection_is_a_sign_of_life(world, member, sign
 
 def test_a_producer_that_commits_and_closes_does_not_count(world, member):
     world.hear(member)
-    world.hang_up(world.hear(member, sign=Sign.OFFSETS))
+    world.hang_up(world.hear(member, sign=Sign.OTHER))
     world.join()
     assert world.lifetime(member) is None
 
@@ -126,6 +143,48 @@ def test_a_late_request_of_an_older_connection_does_not_count(world, member):
     world.hear(member, old)
     world.join()
     assert world.lifetime(member) is None
+
+
+def test_an_older_connection_does_not_count_if_its_close_is_seen_after_its_last_request(world, member):
+    old = world.hear(member)
+    world.advance(100)
+    new = world.hear(member, sign=Sign.JOIN)
+    world.hang_up(world.hear(member, old))
+    world.join()
+    assert world.lifetime(member) is None
+    world.hang_up(new)
+    assert world.lifetime(member) == GRACE
+
+
+def test_a_producer_that_closes_does_not_count_for_a_loaded_member(world, member):
+    world.resign()
+    world.elect(2)
+    world.hang_up(world.hear(member, sign=Sign.OTHER))
+    world.join()
+    assert world.lifetime(member) is None
+
+
+USERS = [({Operation.DESCRIBE, Operation.READ}, None), ({Operation.DESCRIBE}, GRACE)]
+
+
+@pytest.mark.parametrize(("allowed", "lifetime"), USERS)
+@pytest.mark.parametrize("stall_gate", [None, lambda call: True], ids=["busy group", "blocked disk"])
+def test_a_request_that_waits_at_a_gate_is_a_sign_of_life(world, member, monkeypatch, stall_gate, allowed, lifetime):
+    monkeypatch.setattr(_group_gate, "_is_free", lambda *_: False)
+    world.hang_up(world.hear(member))
+    world.join()
+    join = JoinGroupRequest(group_id="g", member_id=member.member_id)
+    world.dispatch(ApiKey.JOIN_GROUP, join, allowed, stall_gate=stall_gate)
+    assert world.lifetime(member) == lifetime
+
+
+@pytest.mark.parametrize(("allowed", "lifetime"), USERS)
+def test_only_a_user_who_may_read_the_group_speaks_for_a_member(world, member, allowed, lifetime):
+    world.hang_up(world.hear(member))
+    world.join()
+    fetch = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", member_id=member.member_id)])
+    world.dispatch(ApiKey.OFFSET_FETCH, fetch, allowed, offset_fetch.handle)
+    assert world.lifetime(member) == lifetime
 
 
 @pytest.mark.parametrize(("gaps", "grace"), [([10_000, 100], 11_500), ([20_000, 1_000, 1_000, 1_000], GRACE)])
