@@ -16,6 +16,7 @@ from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.requests._holds.purgatory import memo_of
 from odradek.broker.requests.registry import Call
 from odradek.broker.topics.topic_admin import Charge, free
+from odradek.controller.topic_names import topic_name_fault
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
 
 _CREATION: Final = "creation"
 """All creations share this key, because all are late while there is no controller."""
-_MAX_NAME: Final = 249
 
 
 def create_and_hold(call: Call[Any], topics: Collection[str], charge: Charge = free) -> dict[str, ErrorCode] | None:
@@ -69,7 +69,7 @@ def holds_for_news(
     causes = {
         (request.header.api_key, topic): partial(_is_known_now, broker.metadata_cache, topic, index)
         for topic, index in partitions
-        if index >= 0 and 0 < len(topic) <= _MAX_NAME and topic != ZERO_UUID
+        if index >= 0 and (topic_name_fault(topic) is None if isinstance(topic, str) else topic != ZERO_UUID)
     }
     return broker.holds.hold(request, causes, sender=sender)
 

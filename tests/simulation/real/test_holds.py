@@ -293,6 +293,11 @@ def test_writers_to_a_missing_topic_wait_once(site):
     assert [each.ms // AT_ONCE_MS for each in answers] == [10, 10, 0, 0]
 
 
+def test_no_write_waits_for_an_illegal_name(site):
+    for name in ("a b", "..", "", "x" * 250):
+        assert site.send(1, wire.produce_request(name, wire.batch([b"a"])), 9).codes == {E.UNKNOWN_TOPIC_OR_PARTITION}
+
+
 def test_a_connection_waits_for_only_three_missing_topics(site):
     def work(client):
         began = client.clock.monotonic_ms()
