@@ -47,6 +47,7 @@ def guarded(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterato
         "sasl.oauthbearer.expected.audience": "mail,kafka",
         "sasl.oauthbearer.expected.issuer": "https://issuer",
         "connection.failed.authentication.delay.ms": "20",
+        "odradek.log.scrub.bytes.per.second": "0",  # its file would appear among those that a test counts
     }
     with running_guarded(["odradek"], directory, f"{zookeeper}/logins", **more) as made:
         made.cluster.create_topic(TOPIC)
