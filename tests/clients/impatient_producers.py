@@ -109,6 +109,7 @@ def librdkafka(bootstrap, retries, in_flight):
         yield send
     finally:
         producer.purge()
+        producer.close()  # or its next Metadata request could create a deleted topic again
 
 
 @contextmanager
