@@ -84,6 +84,7 @@ completes commands, options, and the keys of `configs set` and `configs delete`.
 VARIABLES = {
     "ODRADEK_BOOTSTRAP_SERVERS": "Bootstrap brokers of commands and Spark jobs. The final S is optional.",
     "ODRADEK_PROFILE": "The name of the profile to use.",
+    "ODRADEK_LOCAL_BROKER": "The image sets this to the file in which commands find their container's broker.",
     "ODRADEK_PROFILES": "The path of the profile file.",
     "ODRADEK_COMMAND_CONFIG": "Default for `--command-config`. A profile's `command-config` takes precedence.",
     "ODRADEK_DISK_WARNING": "`--disk-warning` of `cluster health`.",
