@@ -340,7 +340,8 @@ def main() -> None:
     if options.quick:
         options.rows, options.rounds, options.batches, options.partitions = 2_000, 1, 2, [3]
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the broker ends too
-    jars = os.pathsep.join(str(_module_jar(name)) for name in ("avro", "protobuf"))
+    modules = () if options.only == "copy" else ("avro", "protobuf")
+    jars = os.pathsep.join(str(_module_jar(name)) for name in modules)
     tables: dict[str, list[Row]] = {}
     with tempfile.TemporaryDirectory() as name:
         orders.write_registry(Path(name) / "schemas")
