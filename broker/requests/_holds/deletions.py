@@ -23,7 +23,7 @@ class Deletions:
     def __init__(self) -> None:
         self._times_ns: OrderedDict[str | bytes, int] = OrderedDict()
         self._refusals_ns: dict[int, int] = {}
-        """By the hash of a deletion and a client, the time of its last request that `is_unaware`."""
+        """By the hash of a deletion and a client, the time at which `refuse_if_unaware` last refused it."""
 
     def note(self, clock: Clock, old: MetadataSnapshot, new: MetadataSnapshot) -> None:
         """Call this before any request can see `new`."""
@@ -40,10 +40,10 @@ class Deletions:
         is_outdated = deleted_ns is not None and isinstance(topic, str) and now_ns - deleted_ns > MAX_AGE_NS
         return None if is_outdated else deleted_ns
 
-    def is_unaware(self, request: Request, name: str, deleted_ns: int) -> bool:
-        """Whether the sender still means the deleted topic, because it was connected during the deletion.
+    def refuse_if_unaware(self, request: Request, name: str, deleted_ns: int) -> bool:
+        """Whether the request gets no hold, because its sender was connected during the deletion and means that topic.
 
-        That also holds after it has reconnected: while the deletion lasts, librdkafka keeps its old metadata.
+        The refusal is noted for its next connection: while the deletion lasts, librdkafka keeps its old metadata.
         """
         connection, refusals = request.connection, self._refusals_ns
         key = hash((name, deleted_ns, connection.client_host, request.header.client_id))

@@ -17,7 +17,7 @@ import threading
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from odradek.broker.config.change_listener import ConfigListener
 from odradek.broker.requests._holds.deletions import Deletions
@@ -67,6 +67,13 @@ def resumes(request: Request) -> bool:
     return True
 
 
+class _Suspension(NamedTuple):
+    has_ended: Callable[[], bool]
+    met_ms: int
+    """When a request last met the cause."""
+    senders: tuple[Hashable, ...]
+
+
 class _Hold(DelayedOperation):
     def __init__(self, timeout_ms: int, causes: Causes, end: Callable[[Causes], None]) -> None:
         super().__init__(timeout_ms)
@@ -103,8 +110,8 @@ class Holds:
         self._purgatory: Purgatory[DelayedOperation] | None = None
         self._lock = threading.Lock()
         self._requests = self._bytes = 0
-        self._suspended: dict[Hashable, tuple[Callable[[], bool], int, tuple[Hashable, ...]]] = {}
-        """Each key has its test, the time at which a request last met it, and its senders. The oldest comes first."""
+        self._suspended: dict[Hashable, _Suspension] = {}
+        """The oldest comes first."""
 
     def open(self, purgatory: Purgatory[DelayedOperation], max_ms: int) -> None:
         self._purgatory, self.max_ms = purgatory, max_ms
@@ -144,7 +151,7 @@ class Holds:
 
     def wake(self, key: Hashable) -> None:
         """The cause with this key may have ended. The caller may hold locks, since requests continue elsewhere."""
-        if (suspended := self._suspended.get(key)) is not None and suspended[0]():  # lock-free: one look-up
+        if (suspended := self._suspended.get(key)) is not None and suspended.has_ended():  # lock-free: one look-up
             self.reinstate(key)
         if self._purgatory is not None:
             self._purgatory.check_and_complete(key)
@@ -166,7 +173,7 @@ class Holds:
         lasts = now_ms - met_ms < SUSPENSION_MS and not has_ended()
         with self._lock:
             if (current := self._suspended.pop(key, None)) is not None and lasts:
-                self._suspended[key] = has_ended, now_ms, current[2]
+                self._suspended[key] = current._replace(met_ms=now_ms)
         return lasts and (sender in senders or len(senders) == _MAX_SENDERS)
 
     def _reserve(self, size: int) -> bool:
@@ -185,8 +192,8 @@ class Holds:
             self._requests -= 1
             self._bytes -= request.size
             for key, has_ended in lasting.items():
-                senders = {held.sender, *(self._suspended[key][2] if key in self._suspended else ())}
-                self._suspended[key] = has_ended, held.deadline_ms, tuple(senders)[:_MAX_SENDERS]
+                senders = {held.sender, *(self._suspended[key].senders if key in self._suspended else ())}
+                self._suspended[key] = _Suspension(has_ended, held.deadline_ms, tuple(senders)[:_MAX_SENDERS])
                 if len(self._suspended) > MAX_SUSPENDED:
                     del self._suspended[next(iter(self._suspended))]
         then()

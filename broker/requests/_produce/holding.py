@@ -18,12 +18,13 @@ if TYPE_CHECKING:
 
 def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce) -> bool:
     """Whether a request with `failures` is held. Nothing of it has been appended."""
-    unknown = [
-        (key, index)
+    missing = {
+        key: index
         for key, _, _, _, sent in produce.topics
         for index in sent
-        if not is_known(routes.snapshot, key, index) and _may_come(broker, produce, key)
-    ]
+        if index >= 0 and not is_known(routes.snapshot, key, index)
+    }
+    unknown = [(key, index) for key, index in missing.items() if _may_come(broker, produce, key)]
     if not unknown or _is_denied(broker, produce):
         return False
     return holds_for_news(broker, produce.request, unknown, _writer_of(produce))
@@ -51,7 +52,9 @@ def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bo
     deletions, request = broker.holds.deletions, produce.request
     if (deleted_ns := deletions.time_ns(topic, request.received_ns)) is None:
         return True
-    return isinstance(topic, str) and not (produce.acks == 0 and deletions.is_unaware(request, topic, deleted_ns))
+    if not isinstance(topic, str):
+        return False
+    return produce.acks != 0 or not deletions.refuse_if_unaware(request, topic, deleted_ns)
 
 
 def _is_denied(broker: BrokerContext, produce: Produce) -> bool:
