@@ -15,7 +15,8 @@ from odradek.broker.config._unavailable import UnavailableError
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.log.errors import InconsistentMetadataError, LogError, StorageError
-from odradek.log.management.dir_identity import LogDirLayoutError
+from odradek.log.management.dir_identity import BrokenLinkError, LogDirLayoutError
+from odradek.network._bind_errors import ForbiddenPortError
 
 WRONG_CONFIGURATION = 2
 _VARIABLE = "ODRADEK_EXIT_CODES"
@@ -40,16 +41,14 @@ def _chosen() -> str:
 def _needs_operator(error: Exception, config: KafkaConfig | None) -> bool:
     """In doubt the answer is no, because a needless restart costs less than a broker that stays down."""
     match error:
-        case UnavailableError():
+        case UnavailableError() | BrokenLinkError():
             return False
         case ConfigError() | InconsistentMetadataError() | IncompatibleFeaturesError():
             return True
-        case LogDirLayoutError():
-            return "which does not exist" not in str(error)  # a link may lead to a disk that is not mounted yet
+        case LogDirLayoutError() | ForbiddenPortError():
+            return True
         case StorageError() if config is not None:
             return all(any(map(os.path.isfile, (each, *each.parents))) for each in map(Path, config.log_dirs))
-        case PermissionError():
-            return "cannot bind" in str(error)  # the port is privileged
         case OSError(errno=errno.EADDRINUSE) if config is not None:
             return _has_a_port_twice(config)
     return type(error) is LogError  # a log directory has foreign content, or a partition has two logs

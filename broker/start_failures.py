@@ -24,6 +24,7 @@ from odradek.controller.zk.session import AuthenticationFailedError, ConnectTime
 from odradek.log.errors import InconsistentMetadataError, LogError, StorageError
 from odradek.log.management.dir_identity import LogDirLayoutError
 from odradek.log.management.log_dir import LogDirLockedError
+from odradek.network._bind_errors import ForbiddenPortError
 
 _DISK = {errno.ENOSPC, errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOTDIR, errno.EEXIST, errno.EDQUOT, errno.EIO}
 _CONNECT = "zookeeper.connect"
@@ -141,7 +142,7 @@ def _os_error(error: OSError, config: KafkaConfig) -> str | None:
             f"{error.strerror or error}; use a local address in listeners, and put the address that clients use in "
             "advertised.listeners"
         )
-    if error.errno == errno.EACCES and "bind" in str(error):
+    if isinstance(error, ForbiddenPortError):
         return f"{error.strerror or error}; use a port of 1024 or higher in listeners"
     if error.errno in _DISK:
         found = list(_disk_problems(config.log_dirs))

@@ -18,6 +18,10 @@ class LogDirLayoutError(LogError, ValueError):
     """Starting on these directories would hide or destroy records. The message says what to do."""
 
 
+class BrokenLinkError(LogDirLayoutError):
+    """A partition's link has no target, perhaps because its disk is not mounted yet."""
+
+
 def check_distinct(log_dirs: Sequence[str]) -> None:
     """Raises `LogDirLayoutError` if log or partition directories are the same or nested, or a partition's link is
     broken. A directory that cannot be read passes: it goes offline when it is opened."""
@@ -63,7 +67,7 @@ def _subdirectories(log_dir: str) -> Iterator[str]:
             if entry.is_dir():
                 yield entry.path
             elif entry.is_symlink() and _is_partition(entry.name) and not os.path.exists(entry.path):
-                raise LogDirLayoutError(
+                raise BrokenLinkError(
                     f"{entry.path} links to {os.readlink(entry.path)}, which does not exist; restore the target, or "
                     "remove the link to start with an empty replica"
                 )

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from odradek.network._bind_errors import ForbiddenPortError
 from odradek.network.addresses import check_wildcard, listen_on
 from odradek.network.server.connection_budget import CONTENDED_PROVISIONAL_MS, ConnectionBudget
 from odradek.network.server.connection_quotas import ConnectionQuotas, ConnectionRateExceeded, TooManyConnections
@@ -61,7 +62,8 @@ def _listen(
             sock.bind(address)
         except OSError as error:
             where = f"{host or '*'}:{listener.port}"
-            raise OSError(error.errno, f"cannot bind listener {listener.name} to {where}: {error.strerror}") from error
+            kind = ForbiddenPortError if isinstance(error, PermissionError) else OSError
+            raise kind(error.errno, f"cannot bind listener {listener.name} to {where}: {error.strerror}") from error
         sock.listen(backlog)
         sock.setblocking(False)
     except BaseException:

@@ -46,7 +46,7 @@ CORE = ("broker", "controller", "log", "network", "timer")
 ORDERS = {
     "network": """
         version addresses _hosts allocator _input_limits json_text small_file text_files plugins java_regex http_client
-        _sockets protocol sasl tls oauth config_providers client server
+        _bind_errors _sockets protocol sasl tls oauth config_providers client server
     """,
     "log": """
         topic_partition errors java_values config _disk _coalesced background helper_process _limited_process
