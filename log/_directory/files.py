@@ -25,7 +25,9 @@ logger = logging.getLogger("log.management.log_dir")
 
 EMBEDDED_ZOOKEEPER = "embedded-zookeeper"
 """Where a container keeps the data of its own ZooKeeper: the log directory may be the root of its only volume."""
-SKIPPED_DIRECTORIES = ("remote-log-index-cache", EMBEDDED_ZOOKEEPER, PROCESSES)
+LOST_AND_FOUND = "lost+found"
+"""A file system keeps this directory at its top, and only root can read it."""
+SKIPPED_DIRECTORIES = ("remote-log-index-cache", EMBEDDED_ZOOKEEPER, PROCESSES, LOST_AND_FOUND)
 
 
 class LogDirLockedError(LogError):

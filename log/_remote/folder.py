@@ -16,6 +16,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from odradek.log._directory.files import LOST_AND_FOUND
 from odradek.log._disk import full_sync
 from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, is_name, names_of, names_of_prefix
 from odradek.log.files.checkpoint import fsync_directory
@@ -224,7 +225,7 @@ class FolderStore:
             self._check_root()
             return []
         if folder == self._root:
-            return [entry for entry in entries if not entry[0].startswith(".")]
+            return [entry for entry in entries if not entry[0].startswith(".") and entry[0] != LOST_AND_FOUND]
         if not entries and self._is_writer:
             self._remove_empty(folder)  # left by a process that was killed
         return entries

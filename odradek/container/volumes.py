@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from odradek.container import mounted
 from odradek.container.plan import Plan, RefusedError, has_placeholder, items
+from odradek.log._directory.files import LOST_AND_FOUND
 from odradek.log._directory.life_note import NOTE_FILE
 from odradek.log.files.meta_properties import META_PROPERTIES
 from odradek.log.management.log_dir import EMBEDDED_ZOOKEEPER
@@ -138,7 +139,7 @@ def _write_problem(directory: Path) -> str | None:
     nearest = next(each for each in (directory, *directory.absolute().parents) if os.path.exists(each))
     paths = [nearest]
     if nearest == directory and os.path.isdir(directory) and os.access(directory, os.R_OK):
-        unneeded = ("lost+found", NOTE_FILE)
+        unneeded = (LOST_AND_FOUND, NOTE_FILE)
         paths += [path for path in sorted(directory.iterdir()) if os.path.exists(path) and path.name not in unneeded]
     blocked = next((path for path in paths if not os.access(path, os.R_OK | os.W_OK)), None)
     if blocked is None:

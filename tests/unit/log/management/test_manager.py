@@ -98,8 +98,8 @@ def test_new_logs_go_to_the_emptiest_directory(tmp_path: Path) -> None:
 
 
 def test_foreign_directory_stops_the_start(tmp_path: Path) -> None:
-    (tmp_path / "lost+found").mkdir()
-    with pytest.raises(LogError, match=r"lost\+found"):
+    (tmp_path / "photos").mkdir()
+    with pytest.raises(LogError, match="photos"):
         Broker(tmp_path).start()
 
 

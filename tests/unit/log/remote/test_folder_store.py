@@ -187,6 +187,12 @@ def test_a_write_succeeds_while_others_remove_its_empty_folder(store, root):
     assert content(root) == [".odradek"]
 
 
+def test_a_listing_does_not_enter_lost_and_found(store, root):
+    (root / "lost+found").mkdir()
+    (root / "lost+found" / "file").touch()
+    assert list(store.keys("")) == store.folders("") == []
+
+
 def test_a_listing_does_not_follow_a_link_out_of_the_store(store, root):
     outside = Path(shutil.copytree(root, root.with_name("outside")))
     (outside / "file").touch()
