@@ -14,8 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from kazoo.hosts import collect_hosts
-
+from odradek.controller.zk._members import usable_members
 from odradek.controller.zk.handlers import HandlerTable
 from odradek.controller.zk.kazoo_handle import KazooHandle
 from odradek.controller.zk.kazoo_log import ServerNews
@@ -61,23 +60,6 @@ def split_connect_string(connect: str) -> tuple[str, str]:
     return ",".join(filter(None, map(str.strip, hosts.split(",")))), (slash + chroot).rstrip("/")
 
 
-def _usable_members(hosts: str) -> str:
-    """Without those that can be no address, each of which would end kazoo's client. Raises if none is left."""
-    usable = []
-    for member in hosts.split(","):
-        host, _, port = member.rpartition(":")
-        address = f"[{host}]:{port}" if ":" in host and not host.startswith("[") else member  # Kafka needs no brackets
-        try:
-            collect_hosts(address)[0][0][0].encode("idna")  # as the resolver does
-        except ValueError as error:
-            logger.warning("zookeeper.connect: ignoring %r, which is not a valid host:port: %s", member, error)
-        else:
-            usable.append(address)
-    if not usable:
-        raise ConnectTimeoutError(f"zookeeper.connect has no valid host:port: {hosts!r}")
-    return ",".join(usable)
-
-
 def _await(handle: KazooHandle, request: Request) -> Response:
     while (response := handle.await_response(request, handle.issue(request))).code is Code.CONNECTION_LOSS:
         handle.wait_connected()
@@ -113,7 +95,7 @@ class KazooSession:
         if max_in_flight < 1:
             raise ValueError("zookeeper.max.in.flight.requests must be at least 1")
         hosts, self._chroot = split_connect_string(connect)
-        self._hosts = _usable_members(hosts)
+        self._hosts = usable_members(hosts)
         self._session_timeout_ms = session_timeout_ms
         self._connection_timeout_ms = session_timeout_ms if connection_timeout_ms is None else connection_timeout_ms
         self._permits = threading.BoundedSemaphore(max_in_flight)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,7 @@ import click
 from rich.filesize import decimal
 
 from odradek.cli._admin.health import Finding, Limits, Picture, Severity, _listing, findings, look
+from odradek.cli._admin.zookeeper_health import Ensemble, ServerState, zookeeper_findings, zookeeper_summary
 from odradek.cli._connection.client import bootstrap_option, cluster
 from odradek.cli._terminal.option_types import Milliseconds
 from odradek.cli._terminal.output import document, output_option
@@ -30,6 +32,10 @@ UNKNOWN = 3
 _LOOK_MS = 500
 
 
+class _NoQuorumError(CommandError):
+    """Brokers without ZooKeeper cannot answer all questions, but the state is known to be critical."""
+
+
 class _ForMonitors(click.Command):
     """Whatever keeps it from looking ends with `UNKNOWN`: 2, of a wrong command line, would be critical."""
 
@@ -46,6 +52,8 @@ class _ForMonitors(click.Command):
 def _unknown() -> Iterator[None]:
     try:
         yield
+    except _NoQuorumError:
+        raise
     except CommandError as error:
         raise CommandError(str(error), exit_code=UNKNOWN) from None
     except click.ClickException as error:
@@ -203,6 +211,14 @@ def _print_description(facts: dict[str, object]) -> None:
     help="Repeat the check for up to this long, until the cluster is healthy.",
 )
 @click.option("--ignore-tiering", is_flag=True, help="Do not warn of failures of tiered storage.")
+@click.option(
+    "--zookeeper", metavar="HOST:PORT,...", help="Also check that each of these ZooKeeper servers is in the quorum."
+)
+@click.option(
+    "--zookeeper-config",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Like --zookeeper, with the servers and the TLS settings of a broker's server.properties.",
+)
 def health(
     bootstrap_server: str,
     disk_warning: int,
@@ -211,6 +227,8 @@ def health(
     brokers: int,
     wait_ms: int,
     ignore_tiering: bool = False,
+    zookeeper: str | None = None,
+    zookeeper_config: Path | None = None,
 ) -> None:
     """Check the health of the cluster.
 
@@ -218,39 +236,49 @@ def health(
     The exit code is meant for monitoring:
       0  healthy
       1  warning: offline brokers, brokers with incomplete metadata, under-replicated partitions, a nearly full
-         disk, failures of tiered storage, too many partitions without their preferred leader, or processes of one
-         machine with different listeners or certificates
+         disk, failures of tiered storage, too many partitions without their preferred leader, processes of one
+         machine with different listeners or certificates, or a ZooKeeper server that does not serve
       2  critical: no controller, partitions offline or under min.insync.replicas, fewer brokers than --brokers,
-         an unresponsive broker, a failed log directory, a full disk, or a damaged leader
+         an unresponsive broker, a failed log directory, a full disk, a damaged leader, or no ZooKeeper quorum
       3  unknown: no broker responded, the user is not authorized, or the command line is invalid
     """
     limits = Limits(disk_warning, disk_critical, skew_warning, brokers, ignore_tiering)
-    picture = _settled(bootstrap_server, limits, wait_ms)
-    found = findings(picture, limits)
+    ensemble = None if zookeeper is None and zookeeper_config is None else Ensemble.of(zookeeper, zookeeper_config)
+    picture, servers = _settled(bootstrap_server, limits, wait_ms, ensemble)
+    found = sorted([*zookeeper_findings(servers), *findings(picture, limits)], key=lambda each: -each.severity)
     worst = max((each.severity for each in found), default=Severity.OK)
-    document(_health_facts(picture, found, worst), lambda: _print_health(picture, found, worst))
+    facts = _health_facts(picture, found, worst) | {"zookeeper": list(map(asdict, servers))}
+    document(facts, lambda: _print_health(picture, found, worst, servers))
     sys.exit(worst)
 
 
-def _settled(bootstrap_server: str, limits: Limits, wait_ms: int) -> Picture:
+def _settled(
+    bootstrap_server: str, limits: Limits, wait_ms: int, ensemble: Ensemble | None
+) -> tuple[Picture, list[ServerState]]:
     """The picture when nothing is wrong any more, or the last one in time. Raises CommandError when
     nobody answered then."""
     last: Picture | CommandError = CommandError("no broker was contacted")
+    servers: list[ServerState] = []
 
     def is_well() -> bool:
-        nonlocal last
+        nonlocal last, servers
+        servers = [] if ensemble is None else ensemble.look()
         try:
             with cluster(bootstrap_server) as client:
                 last = look(client)
         except CommandError as error:
             last = error
             return False
-        return not findings(last, limits)
+        return not findings(last, limits) and not zookeeper_findings(servers)
 
     wait_until(is_well, SystemClock(), wait_ms, _LOOK_MS)
     if isinstance(last, CommandError):
-        raise last
-    return last
+        found = zookeeper_findings(servers)
+        text = "; ".join([*(each.text for each in found), str(last)])
+        if any(each.severity is Severity.CRITICAL for each in found):
+            raise _NoQuorumError(f"no ZooKeeper server serves: {text}", exit_code=Severity.CRITICAL)
+        raise CommandError(text)
+    return last, servers
 
 
 def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> dict[str, object]:
@@ -333,7 +361,7 @@ def _set_aside_text(picture: Picture) -> str:
     return f"{size}, with {', '.join(held)}; {lists}; {remedy}"
 
 
-def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> None:
+def _print_health(picture: Picture, found: list[Finding], worst: Severity, servers: Sequence[ServerState] = ()) -> None:
     metadata = picture.metadata
     leaders, lag = picture.leaders, picture.largest_lag
     disks = [each for each in picture.disks if each.used is not None]
@@ -342,6 +370,7 @@ def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> No
         ("Status", worst.name),
         ("Controller", str(metadata.controller_id) if metadata.controller_id in metadata.brokers else "none"),
         ("Brokers", f"{len(metadata.brokers)} running{_named('not running', picture.missing)}"),
+        *([("ZooKeeper", zookeeper_summary(servers))] if servers else []),
         ("Partitions", str(len(picture.partitions))),
         ("Offline", str(len(picture.offline))),
         ("Under-replicated", str(len(picture.under_replicated))),

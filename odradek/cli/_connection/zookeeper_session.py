@@ -1,15 +1,20 @@
-"""The ZooKeeper session of a command that works while no broker runs."""
+"""How a command reaches ZooKeeper itself, without a broker."""
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from kazoo.hosts import collect_hosts
+
 from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.security._zookeeper_options import session_options
+from odradek.broker.security.zookeeper_tls import zookeeper_tls
 from odradek.client.errors import CommandError
+from odradek.controller.zk._members import usable_members
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.embedded import snapshots
@@ -33,7 +38,7 @@ def connected(
         properties, socket_path = read_properties(config_file, {}), None
         if directory is not None:
             connect = _UNUSED_ADDRESS + split_connect_string(properties.get("zookeeper.connect", ""))[1]
-        config = KafkaConfig(properties if connect is None else properties | {"zookeeper.connect": connect})
+        config = _config(properties, connect)
         if directory is not None:
             if (directory / "zookeeper").is_dir():  # the data directory of `odradek dev`
                 directory /= "zookeeper"
@@ -47,3 +52,17 @@ def connected(
         session.start()
         stack.callback(session.close)
         yield ZkClient(session), config
+
+
+def servers_and_tls(
+    connect: str | None, config_file: Path | None
+) -> tuple[list[tuple[str, int]], ssl.SSLContext | None]:
+    """Returns the hosts and ports that a broker with these settings would use, and its TLS context."""
+    config = _config(read_properties(config_file, {}), connect)
+    members, _ = collect_hosts(usable_members(split_connect_string(config.get_str("zookeeper.connect"))[0]))
+    tls = zookeeper_tls(config)
+    return members, None if tls is None else tls()
+
+
+def _config(properties: dict[str, str], connect: str | None) -> KafkaConfig:
+    return KafkaConfig(properties if connect is None else properties | {"zookeeper.connect": connect})
