@@ -6,8 +6,11 @@ its connection waits for the response, as it does in Kafka.
 
 from __future__ import annotations
 
+from collections import deque
+from collections.abc import Callable
 from functools import partial
-from typing import Final
+from operator import attrgetter
+from typing import Final, Protocol, TypeVar
 
 from odradek.network.server.memory_pool import MemoryPool
 from odradek.network.server.request import Request
@@ -15,6 +18,20 @@ from odradek.network.server.request import Request
 MAX_BYTES: Final = 32 << 20
 """The memory of all writes that have been passed and are unanswered, by an estimate."""
 _REQUEST_BYTES: Final = 3 << 10
+
+Terms = tuple[int, int]
+"""An estimate of what a waiting write occupies beyond what every request does, and the depth that it allows."""
+
+
+class _Write(Protocol):
+    @property
+    def request(self) -> Request: ...
+
+
+W = TypeVar("W", bound=_Write)
+
+has_more: Final = attrgetter("request.link.ahead")
+"""Whether more bytes have arrived with a write."""
 
 
 class ReadAhead:
@@ -24,11 +41,39 @@ class ReadAhead:
         self.depth = depth
         self.memory = MemoryPool(MAX_BYTES)
 
-    def pass_over(self, request: Request, kept_bytes: int, depth: int) -> None:
-        """Let the next request start once fewer than `depth` are unanswered. This one is appended.
+    def pass_over(self, request: Request, terms: Terms) -> None:
+        """Let the next request start once the depth allows it. This one is appended."""
+        kept_bytes, depth = terms
+        if release := self._reserve(request, kept_bytes):
+            request.read_on(depth, release)
 
-        `kept_bytes` estimates what it occupies beyond what every request does.
+    def gather(
+        self, writes: list[W], terms_of: Callable[[W], Terms | None], check: Callable[[W, Request], W | None]
+    ) -> None:
+        """Start and add the writes that have arrived behind these. The caller appends all in this turn, and in order.
+
+        `check` makes a write of the request behind another, without an effect. `terms_of` returns None for a write that
+        anything could keep from that append. Such a write, or one whose check raises, is left for a later turn.
+        The connections take turns, so that they share the bounds.
         """
+        successors = writes[0].request.responder.successors
+        lasts = deque((each, terms) for each in filter(has_more, writes) if (terms := terms_of(each)))
+        while lasts:
+            last, (kept_bytes, depth) = lasts.popleft()
+            if (request := successors.peek(last.request, depth)) is None:
+                continue
+            try:
+                write = check(last, request)
+            except Exception:  # its own turn reports this
+                continue
+            if write is None or (terms := terms_of(write)) is None:
+                continue
+            release = self._reserve(last.request, kept_bytes)
+            if release is not None and successors.start(last.request, request, release):
+                writes.append(write)
+                lasts.append((write, terms))
+
+    def _reserve(self, request: Request, kept_bytes: int) -> Callable[[], None] | None:
+        """Returns what releases the memory, or None at the bound."""
         size = _REQUEST_BYTES + request.body_offset + kept_bytes
-        if self.memory.try_allocate(size):
-            request.read_on(depth, partial(self.memory.release, size))
+        return partial(self.memory.release, size) if self.memory.try_allocate(size) else None

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 from operator import itemgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
 from odradek.broker.requests._failures import fail_request
@@ -17,6 +17,7 @@ from odradek.broker.requests._holds.coordinators import load_of_groups
 from odradek.broker.requests._offset_commit.decisions import Decision, Decisions
 from odradek.broker.requests._offset_commit.storing import Commits
 from odradek.broker.requests._offset_commit.wire import ParsedCommit, parse_commit
+from odradek.broker.requests._read_ahead import Terms, has_more
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_busy
 from odradek.broker.requests.quota_call import QuotaCall, _is_limited
@@ -33,9 +34,17 @@ _KEPT_PER_BYTE: Final = 48
 """An estimate of what a waiting commit occupies for each byte of its request."""
 _MIN_OFFSET_BYTES: Final = 14
 """An offset takes at least this much of a request, and its record repeats the group id."""
+_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 
-_Taken = tuple[Request, ParsedCommit | Decision, Sequence[int] | None, int, PartitionLog | None]
-"""With the offsets for a decision, its partition of the offsets topic, and the log of that."""
+
+class _Taken(NamedTuple):
+    request: Request
+    commit: ParsedCommit | Decision
+    offsets: Sequence[int] | None
+    """A decision lacks them."""
+    partition: int
+    """This and `log` are of the offsets topic."""
+    log: PartitionLog | None
 
 
 class OffsetCommitGroups:
@@ -70,9 +79,11 @@ class OffsetCommitGroups:
                 if must_wait or (log is not None and _may_wait(log.local.config)):
                     declined.append(request)
                 else:
-                    taken.append((request, commit, offsets, partition, log))
+                    taken.append(_new(_Taken, (request, commit, offsets, partition, log)))
             except Exception as error:
                 fail_request(request, broker, error)
+        if any(map(has_more, taken)) and not broker.replica_manager.disks.has_several:
+            broker.read_ahead.gather(taken, partial(_terms_of, broker), _of_same_group)
         if len(requests) > 1 and broker.replica_manager.disks.has_several:
             _by_directory(broker, taken, _directory_of, itemgetter(0), partial(self._commit, decisions, began_ns))
         else:
@@ -108,11 +119,25 @@ class OffsetCommitGroups:
 def _read_on(broker: BrokerContext, commits: Commits, taken: list[_Taken]) -> None:
     """Let the next commits follow those that are appended and wait for their replicas."""
     waiting = {call.raw for call in commits.waiting.copy()}  # other threads remove those that are replicated
-    for request, commit, *_ in taken:
-        if request in waiting and not _is_limited(request, broker.quotas.request):
-            request.frame = bytes(request.frame)  # a view would keep all that was read with it
-            kept_bytes = request.size * (_KEPT_PER_BYTE + len(commit.committer.group_id) // _MIN_OFFSET_BYTES)
-            broker.read_ahead.pass_over(request, kept_bytes, broker.read_ahead.depth)
+    for each in taken:
+        if each.request in waiting and (terms := _terms_of(broker, each)):
+            each.request.frame = bytes(each.request.frame)  # a view would keep all that was read with it
+            broker.read_ahead.pass_over(each.request, terms)
+
+
+def _terms_of(broker: BrokerContext, taken: _Taken) -> Terms | None:
+    if _is_limited(taken.request, broker.quotas.request):
+        return None
+    per_byte = _KEPT_PER_BYTE + len(taken.commit.committer.group_id) // _MIN_OFFSET_BYTES
+    return taken.request.size * per_byte, broker.read_ahead.depth
+
+
+def _of_same_group(last: _Taken, request: Request) -> _Taken | None:
+    """A commit for the same group needs no more waiting than the last one does. Raises ProtocolError."""
+    commit = _parse_small(request)
+    if commit is None or commit.committer.group_id != last.commit.committer.group_id:
+        return None
+    return _Taken(request, commit, None, last.partition, last.log)
 
 
 def _parse_small(request: Request) -> ParsedCommit | None:
@@ -124,5 +149,4 @@ def _parse_small(request: Request) -> ParsedCommit | None:
 
 
 def _directory_of(taken: _Taken) -> str | None:
-    *_, log = taken
-    return None if log is None else log.parent_dir
+    return None if taken.log is None else taken.log.parent_dir

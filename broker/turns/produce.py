@@ -16,6 +16,8 @@ from odradek.broker.requests._produce.admission import Produce, admit
 from odradek.broker.requests._produce.appending import append, finish, is_ready
 from odradek.broker.requests._produce.holding import holds_for_partitions
 from odradek.broker.requests._produce.routes import Routes
+from odradek.broker.requests._produce.waiting import terms_of
+from odradek.broker.requests._read_ahead import Terms, has_more
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
 from odradek.broker.turns.calls import _by_directory, _may_wait, has_quotas, share_time
@@ -74,11 +76,21 @@ class ProduceGroups:
                 declined.append(request)
             except Exception as error:
                 fail_request(request, broker, error)
+        if any(map(has_more, checked)) and not broker.replica_manager.disks.has_several:
+            broker.read_ahead.gather(checked, self._terms_if_certain, partial(self._admit_next, routes, budget))
         if len(requests) > 1 and broker.replica_manager.disks.has_several:
             _by_directory(broker, checked, _directories_of, _REQUEST, partial(self._append, began_ns))
         else:
             self._append(began_ns, checked)
         return declined
+
+    def _admit_next(self, routes: Routes, budget: Budget, _: Produce, request: Request) -> Produce:
+        return admit(self._broker, routes, request, _parse(request), budget)
+
+    def _terms_if_certain(self, produce: Produce) -> Terms | None:
+        """A failure with acks=0 closes the connection, and a transaction may need a verification."""
+        is_certain = produce.acks and not (produce.costly or produce.transactional)
+        return terms_of(self._broker, produce) if is_certain else None
 
     def _append(self, began_ns: int, checked: list[Produce]) -> None:
         """All that may wait for a disk or for the lock of a log."""

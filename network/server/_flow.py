@@ -66,6 +66,10 @@ class Flow:
             self._limit(1)
         return not self.pauses
 
+    def has_room_behind(self, request: Request, depth: int) -> bool:
+        """Whether `read_on` would let the next request start at once."""
+        return self.pauses == DEPTH and len(self.owed) < depth and self.owed[-1:] == [request]
+
     def begin(self, request: Request) -> None:
         if self.owed:
             request.is_ahead = True
@@ -78,7 +82,7 @@ class Flow:
         if self.owed and self.owed[-1] is request:
             self._releases[request] = release
             self._limit(depth)
-        else:  # it has its response already, or the connection has closed
+        else:  # it has its response or its successor already, or the connection has closed
             release()
 
     @property

@@ -13,6 +13,7 @@ from odradek.network.protocol.header import RequestHeader, encode_response_parts
 
 if TYPE_CHECKING:
     from odradek.network.protocol.api import ApiSpec
+    from odradek.network.server._successors import Successors
     from odradek.network.server.connection_info import ConnectionInfo
     from odradek.network.server.memory_pool import MemoryPool
 
@@ -48,6 +49,7 @@ class Responder(Protocol):
 
     now_ns: Callable[[], int]
     """The monotonic clock."""
+    successors: Successors
 
     def respond(self, request: Request, kind: int, payload: Any) -> None:
         """SEND: the payload is the encoded parts. START_THROTTLING: milliseconds. RESUME: a function."""

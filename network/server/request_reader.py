@@ -11,6 +11,7 @@ from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_request_header
 from odradek.network.server._flow import MEMORY, OUTPUT
+from odradek.network.server._successors import Successors
 from odradek.network.server.admission import Admission
 from odradek.network.server.body_buffers import BodyBuffers
 from odradek.network.server.handler_pool import Handler, run_request
@@ -79,6 +80,7 @@ class RequestReader(Admission):
         self._scratch = memoryview(bytearray(_SCRATCH_BYTES))
         # A read of up to this many bytes may be served without a look at the limits.
         self._short = 4 + min(_SCRATCH_BYTES, max_request_bytes) if memory_pool is None else 0
+        writer.successors = Successors(writer.baton, self._short - 4)
         self._hungry: OrderedDict[ServerConnection, None] = OrderedDict()  # refused by the memory pool
         self._turn = Turn(inline.groups, table, self.dispatch, writer.baton)
         self._baton = writer.baton

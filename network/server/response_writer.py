@@ -34,6 +34,7 @@ from odradek.network.server.request import (
 from odradek.network.server.server_connection import ServerConnection
 
 if TYPE_CHECKING:
+    from odradek.network.server._successors import Successors
     from odradek.network.server.connection_table import ConnectionTable
     from odradek.network.server.request import Request
     from odradek.network.server.request_metrics import RequestMetrics
@@ -80,6 +81,8 @@ class ResponseWriter:
         """Goes on reading from a connection; set by the processor."""
         self.dispatch: Callable[[Request], None]
         """Set by the processor too."""
+        self.successors: Successors
+        """The reader sets this."""
         self.baton = Baton()
         self._table = table
         self._metrics = request_metrics

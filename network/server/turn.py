@@ -1,7 +1,7 @@
 """The requests that one turn of a processor's event loop has read, in groups by API.
 
-A group has at most one request of each connection, so handling it in any order keeps each connection's order. A turn
-never waits for more requests: a lone request is a group of one.
+A group has at most one request of each connection, so handling it in any order keeps each connection's order. Only
+its handler adds more of them (`_successors`). A turn never waits for more requests: a lone request is a group of one.
 """
 
 from __future__ import annotations
@@ -86,15 +86,21 @@ class Turn:
     def _close(self, requests: list[Request]) -> None:
         for request in requests:
             request.release_buffer()
-            if request in request.link.flow.owed:
-                request.close_connection()
+            _close_from(request)
         self.finish()
+
+
+def _close_from(request: Request) -> None:
+    """End a request whose handler has failed, and the successors that it may have started."""
+    for each in request.link.flow.owed[:]:
+        if each.received_ns == request.received_ns:
+            each.close_connection()
 
 
 def _hand_over(requests: list[Request], declined: Sequence[Request] | None) -> None:
     """For a thread that has lost the baton. `declined` is None if the handler has failed."""
     for request in requests if declined is None else ():
-        request.close_connection()
+        _close_from(request)
     for request in declined or ():
         request.dispatch_again()
 

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.broker.requests._produce.admission import Produce, Topic
+from odradek.broker.requests._read_ahead import Terms
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.quota_call import _is_limited
 from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
@@ -15,16 +16,26 @@ _PARTITION_BYTES: Final = 3 << 10
 """An estimate of a partition's outcome, its wait in the purgatory, and its part of the response."""
 
 
-def begin_wait(broker: BrokerContext, produce: Produce) -> None:
-    """Free the request's records, and read on. Call it after the append, and before anything can respond."""
+def terms_of(broker: BrokerContext, produce: Produce) -> Terms | None:
+    """Returns None if the next request has to wait for this one's response."""
     request, quotas, depth = produce.request, broker.quotas, broker.read_ahead.depth
+    if produce.failures or _is_limited(request, quotas.produce) or _is_limited(request, quotas.request):
+        return None
     kept_bytes = len(produce.transactional_id or "")
     for topic in produce.topics:
-        batches: dict[Any, Any] = topic.batches
-        kept_bytes += _PARTITION_BYTES * (len(batches) or 1) + 2 * len(topic.key)
-        for route, batch in batches.items():
+        kept_bytes += _PARTITION_BYTES * (len(topic.batches) or 1) + 2 * len(topic.key)
+        for batch in topic.batches.values():
             if batch.producer_id >= 0 and depth > NUM_BATCHES_TO_RETAIN:  # only those are recognized in a retry
                 depth = NUM_BATCHES_TO_RETAIN
+    return kept_bytes, depth
+
+
+def begin_wait(broker: BrokerContext, produce: Produce) -> None:
+    """Free the request's records, and read on. Call it after the append, and before anything can respond."""
+    request, terms = produce.request, terms_of(broker, produce)
+    for topic in produce.topics:
+        batches: dict[Any, Any] = topic.batches
+        for route in batches:
             batches[route] = None
         for index, records in topic.sent.items():
             topic.sent[index] = len(records)
@@ -33,8 +44,8 @@ def begin_wait(broker: BrokerContext, produce: Produce) -> None:
     if produce.call is not None:  # a handler serves it, as it does every request that an injected fault may hit
         for data in (data for each in produce.call.request.topic_data for data in each.partition_data):
             data.records = None
-    elif not (produce.failures or _is_limited(request, quotas.produce) or _is_limited(request, quotas.request)):
-        broker.read_ahead.pass_over(request, kept_bytes, depth)
+    elif terms is not None:
+        broker.read_ahead.pass_over(request, terms)
 
 
 def _outline(transactional_id: str | None, acks: int, timeout_ms: int, topics: list[Topic]) -> ProduceRequest:

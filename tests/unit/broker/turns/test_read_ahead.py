@@ -1,10 +1,12 @@
 """Which writes let the next one of their connection start while they wait for a follower."""
 
 import tracemalloc
+from unittest import mock
 
 import pytest
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.broker.turns import produce as produce_groups
 from odradek.log.records.compression import Codec
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
@@ -128,6 +130,7 @@ def test_the_later_commit_wins_whatever_becomes_of_earlier_ones(broker, topic, e
     client, start = broker.client(), broker.partition(OFFSETS_TOPIC).log.log_end_offset
     for offset in (30, 20, 10):
         commit(client, topic, topic, offset)
+        broker.turn(client)  # each gets a wait of its own
     client.send(OffsetFetchRequest(group_id=topic, topics=None, require_stable=True), 7)
     assert appended(broker, client, OFFSETS_TOPIC) == start + 2
     key, waits = broker.partition(OFFSETS_TOPIC).topic_partition, broker.context.replica_manager.delayed.produce
@@ -136,3 +139,45 @@ def test_the_later_commit_wins_whatever_becomes_of_earlier_ones(broker, topic, e
     follow(broker, OFFSETS_TOPIC, start + 3)
     assert [committed(client) for _ in range(3)] == [E.REQUEST_TIMED_OUT] * expired + [E.NONE] * (3 - expired)
     assert client.response().topics[0].partitions[0].committed_offset == 10
+
+
+@pytest.fixture
+def appends(broker):
+    appender = broker.context.replica_manager.appender
+    with mock.patch.object(appender, "append_run", wraps=appender.append_run) as spy:
+        yield spy
+
+
+def test_writes_that_arrive_together_share_an_append_until_the_header_changes(broker, topic, appends):
+    client = broker.client()
+    for client_id in "aaabbb":
+        produce(client, topic, acks=-1, client_id=client_id)
+    assert (appended(broker, client, topic), appends.call_count) == (6, 2)
+    follow(broker, topic, 7)
+    assert [produced(client) for _ in range(6)] == [(E.NONE, 1 + each) for each in range(6)]
+
+
+def test_commits_that_arrive_together_share_an_append_and_the_last_wins(broker, topic, appends):
+    client, start = broker.client(), broker.partition(OFFSETS_TOPIC).log.log_end_offset
+    for offset in (20, 30, 10):
+        commit(client, topic, topic, offset)
+    client.send(OffsetFetchRequest(group_id=topic, topics=None, require_stable=True), 7)
+    assert (appended(broker, client, OFFSETS_TOPIC), appends.call_count) == (start + 2, 1)
+    follow(broker, OFFSETS_TOPIC, start + 3)
+    assert [committed(client) for _ in range(3)] == [E.NONE] * 3
+    assert client.response().topics[0].partitions[0].committed_offset == 10
+
+
+def test_a_handler_that_fails_after_its_first_response_leaves_no_successor_waiting(broker, topic, monkeypatch, caplog):
+    def finish_one(context, produces, waits, finish=produce_groups.finish):
+        finish(context, produces[:1], waits)
+        raise RuntimeError("a bug")
+
+    client, used = broker.client(), broker.context.read_ahead.memory.used
+    monkeypatch.setattr(produce_groups, "finish", finish_one)
+    for _ in range(3):
+        produce(client, topic, partition=1)
+    broker.turn(client)
+    assert (produced(client), client.end.closed) == ((E.NONE, 1), True)
+    assert broker.context.read_ahead.memory.used == used
+    assert "a bug" in caplog.text
