@@ -12,6 +12,7 @@ from functools import partial
 from operator import attrgetter
 from typing import Final, Protocol, TypeVar
 
+from odradek.network.server._successors import Successors
 from odradek.network.server.memory_pool import MemoryPool
 from odradek.network.server.request import Request
 
@@ -56,7 +57,7 @@ class ReadAhead:
         anything could keep from that append. Such a write, or one whose check raises, is left for a later turn.
         The connections take turns, so that they share the bounds.
         """
-        successors = writes[0].request.responder.successors
+        successors: Successors = writes[0].request.responder.successors
         lasts = deque((each, terms) for each in filter(has_more, writes) if (terms := terms_of(each)))
         while lasts:
             last, (kept_bytes, depth) = lasts.popleft()

@@ -13,7 +13,6 @@ from odradek.network.protocol.header import RequestHeader, encode_response_parts
 
 if TYPE_CHECKING:
     from odradek.network.protocol.api import ApiSpec
-    from odradek.network.server._successors import Successors
     from odradek.network.server.connection_info import ConnectionInfo
     from odradek.network.server.memory_pool import MemoryPool
 
@@ -49,7 +48,8 @@ class Responder(Protocol):
 
     now_ns: Callable[[], int]
     """The monotonic clock."""
-    successors: Successors
+    successors: Any
+    """See `_successors`."""
 
     def respond(self, request: Request, kind: int, payload: Any) -> None:
         """SEND: the payload is the encoded parts. START_THROTTLING: milliseconds. RESUME: a function."""
