@@ -6,12 +6,15 @@ all connections. That is safe because a result is checked against its log before
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from operator import itemgetter
-from typing import Final
+import threading
+from collections.abc import Hashable, Sequence
+from itertools import compress, count
+from operator import itemgetter, not_
+from typing import Any, Final
 
+from odradek.broker.fetching import _rows
 from odradek.broker.fetching.fetch_contexts import FetchContext
-from odradek.broker.fetching.fetch_session import CachedPartition, Outcome, PartitionKey, Wanted
+from odradek.broker.fetching.fetch_session import CachedPartition, Outcome
 from odradek.broker.replication.results import LogReadResult
 from odradek.log.topic_partition import TopicPartition
 
@@ -20,7 +23,24 @@ _MAX_KINDS: Final = 8
 """Consumers with other settings would replace each other's entries, so this many kinds get their own."""
 _RESULT: Final = itemgetter(1)
 
-_Known = dict[PartitionKey, CachedPartition]
+
+class _Topic:
+    """It keeps one row of each partition."""
+
+    def __init__(self) -> None:
+        self.by_row: dict[bytes, CachedPartition] = {}
+        self._rows: dict[int, bytes] = {}
+        self._lock = threading.Lock()
+
+    def keep(self, row: bytes, cached: CachedPartition) -> None:
+        with self._lock:
+            self.by_row.pop(self._rows.get(cached.key.partition, b""), None)
+            self._rows[cached.key.partition], self.by_row[row] = row, cached
+
+
+_Known = dict[tuple[str | None, bytes], _Topic]
+"""By name and id."""
+_UNKNOWN: Final = _Topic()
 
 
 class RepeatedFetches:
@@ -28,24 +48,31 @@ class RepeatedFetches:
 
     def __init__(self) -> None:
         self._layout_version = -1
-        self._kinds: dict[tuple[int, int], _Known] = {}
+        self._kinds: dict[Hashable, _Known] = {}
 
-    def context(self, wanted: Sequence[Wanted], isolation_level: int, layout_version: int) -> FetchContext:
-        kinds, kind = self._kinds, (isolation_level, wanted[0][1].max_bytes)
+    def context(self, version: int, topics: Sequence[_rows.Rows], isolation: int, layout_version: int) -> FetchContext:
+        kinds, kind = self._kinds, (version, isolation, _rows.max_bytes_of(version, topics))
         # Starting over drops the entries of deleted topics, and of consumers that have gone.
         if layout_version != self._layout_version or (kind not in kinds and len(kinds) >= _MAX_KINDS):
             self._layout_version = layout_version
             kinds = self._kinds = {}
-        return _RepeatedContext(wanted, kinds.setdefault(kind, {}))
+        return _RepeatedContext(version, topics, kinds.setdefault(kind, {}))
 
 
 class _RepeatedContext(FetchContext):
-    def __init__(self, wanted: Sequence[Wanted], known: _Known) -> None:
+    def __init__(self, version: int, topics: Sequence[_rows.Rows], known: _Known) -> None:
         self._known = known
-        self.cached = [
-            cached if (cached := known.get(key)) and cached.wanted == data else CachedPartition(key, data)
-            for key, data in wanted
-        ]
+        self._new_rows: dict[CachedPartition, bytes] = {}
+        self.cached = []
+        for name, topic_id, block in topics:
+            rows = _rows.split(version, block)
+            found: list[Any] = list(map(known.get((name, topic_id), _UNKNOWN).by_row.get, rows))
+            if places := list(compress(count(), map(not_, found))):
+                wanted = _rows.decode(version, [(name, topic_id, b"".join(map(rows.__getitem__, places)))])
+                for at, (key, data) in zip(places, wanted, strict=True):
+                    found[at] = cached = CachedPartition(key, data)
+                    self._new_rows[cached] = rows[at]
+            self.cached += found
 
     def news(
         self, read: Sequence[CachedPartition], results: Sequence[tuple[TopicPartition, LogReadResult]]
@@ -54,5 +81,7 @@ class _RepeatedContext(FetchContext):
         for cached, result in outcomes:
             if cached.earlier is not result and result.basis is not None:
                 cached.earlier = result
-                self._known[cached.key] = cached
+                if row := self._new_rows.get(cached):
+                    topic = cached.key[:2]
+                    (self._known.get(topic) or self._known.setdefault(topic, _Topic())).keep(row, cached)
         return outcomes

@@ -162,8 +162,8 @@ class LogReadResult:
         self.basis: tuple[Any, ...] | None = None
         """Of a read that found the reader at its end: what the result depends on beside its offsets. It is what was
         asked, the `reader`, and the partition's leader epoch, leader and topic id."""
-        self.encoded: tuple[int, bytes] | None = None
-        """Of a result with a basis, which may be sent again: a version of Fetch, and its part of that response."""
+        self.encoded: tuple[int, str | bytes, bytes] | None = None
+        """Of a result that may be sent again: a version of Fetch, the topic in it, and its part of the response."""
 
     @property
     def is_nothing(self) -> bool:

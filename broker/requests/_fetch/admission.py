@@ -11,6 +11,7 @@ from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.broker.fetching import _rows
 from odradek.broker.fetching._repeated import MIN_PARTITIONS
 from odradek.broker.fetching.fetch_contexts import FetchContext
 from odradek.broker.fetching.fetch_session import FINAL_EPOCH, INVALID_SESSION_ID, CachedPartition, Outcome
@@ -67,9 +68,13 @@ def serve(
             is_broker = is_follower and (not checks or _may_act_as_broker(broker, request))
             if is_broker:
                 connection.patience_ms = asked.max_wait_ms
-            if len(asked.wanted) >= MIN_PARTITIONS and (session_id, epoch, asked.replica_id) == _SESSIONLESS_CONSUMER:
-                context = broker.repeated_fetches.context(asked.wanted, asked.isolation_level, snapshot.layout_version)
+            if asked.count >= MIN_PARTITIONS and (session_id, epoch, asked.replica_id) == _SESSIONLESS_CONSUMER:
+                context = broker.repeated_fetches.context(
+                    asked.version, asked.topics, asked.isolation_level, snapshot.layout_version
+                )
             else:
+                if asked.wanted is None:
+                    asked.wanted = _rows.decode(asked.version, asked.topics)
                 context = sessions.context(
                     asked.version, session_id, epoch, is_broker, asked.wanted, asked.forgotten, resolve,
                     asked.replica_id, asked.replica_epoch,

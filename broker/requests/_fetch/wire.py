@@ -12,8 +12,9 @@ from struct import Struct
 from struct import error as struct_error
 from typing import Any, Final
 
+from odradek.broker.fetching import _rows
 from odradek.broker.fetching.fetch_session import FINAL_EPOCH, Outcome, PartitionKey, Wanted
-from odradek.broker.replication.results import FetchPartitionData, LogReadResult
+from odradek.broker.replication.results import LogReadResult
 from odradek.network.protocol._file_range import release_parts
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.fetch import FetchRequest
@@ -24,14 +25,12 @@ from odradek.network.server.outbox import read_cached
 FIRST_PARSED_VERSION: Final = 11
 _START: Final = Struct(">iiiibii").unpack_from  # replica id, wait, min and max bytes, isolation, session id and epoch
 _START_15: Final = Struct(">iiibii").unpack_from
-_PARTITIONS_11: Final = Struct(">iiqqi").iter_unpack
-_PARTITIONS: Final = Struct(">iiqiqiB").iter_unpack
+_ROW_BYTES, _OLD_ROW_BYTES = _rows.ROW.size, _rows.OLD_ROW.size
 _INT16: Final = Struct(">h").unpack_from
 _INT32: Final = Struct(">i").unpack_from
 _REPLICA_STATE: Final = Struct(">3siqB").unpack_from
 _ONLY_REPLICA_STATE: Final = b"\x01\x01\x0d"  # one tagged field, with tag 1 and 13 bytes
 _MAX_STRING: Final = 0x7FFF
-_new: Final = tuple.__new__
 
 FIRST_ENCODED_VERSION: Final = 4
 MAX_COPIED_BYTES: Final = 64 << 10
@@ -66,6 +65,7 @@ class Asked:
         "rack_id",
         "replica_epoch",
         "replica_id",
+        "topics",
         "version",
         "wanted",
     )
@@ -77,10 +77,12 @@ class Asked:
     max_bytes: int
     isolation_level: int
     rack_id: str
-    wanted: list[Wanted]
+    topics: list[_rows.Rows]
+    wanted: list[Wanted] | None
+    """The first request that needs `topics` decoded leaves the result here."""
     forgotten: list[PartitionKey]
     count: int
-    """The partitions in `wanted` and `forgotten`."""
+    """The partitions in `topics` and `forgotten`."""
 
 
 Parsed = tuple[Asked, int, int]
@@ -95,22 +97,17 @@ def of_message(message: FetchRequest, version: int, topic_names: Mapping[bytes, 
     asked.replica_id, asked.replica_epoch = message.replica_id, -1
     if version >= 15:
         asked.replica_id, asked.replica_epoch = message.replica_state.replica_id, message.replica_state.replica_epoch
-    asked.wanted = []
+    asked.topics, asked.wanted = [], None
     for topic in message.topics:
         topic_id = topic.topic_id if version >= 13 else ZERO_UUID
         name = topic_names.get(topic_id) if version >= 13 else topic.topic
-        for each in topic.partitions:
-            data = (
-                topic_id, each.fetch_offset, each.log_start_offset, each.partition_max_bytes,
-                each.current_leader_epoch, each.last_fetched_epoch,
-            )  # fmt: skip
-            asked.wanted.append((_new(PartitionKey, (name, topic_id, each.partition)), _new(FetchPartitionData, data)))
+        asked.topics.append((name, topic_id, _rows.encode(version, topic.partitions)))
     asked.forgotten = [
         PartitionKey(None if version >= 13 else topic.topic, topic.topic_id, number)
         for topic in message.forgotten_topics_data
         for number in topic.partitions
     ]
-    asked.count = len(asked.wanted) + len(asked.forgotten)
+    asked.count = sum(len(topic.partitions) for topic in message.topics) + len(asked.forgotten)
     return asked, message.session_id, message.session_epoch if version >= 7 else FINAL_EPOCH
 
 
@@ -144,7 +141,7 @@ def _parse_flexible(frame: bytes, at: int, version: int, topic_names: Mapping[by
             epoch,
         ) = _START(frame, at)  # fmt: skip
         at += 25
-    wanted = asked.wanted = []
+    asked.topics, asked.wanted, asked.count = [], None, 0
     forgotten = asked.forgotten = []
     name: str | None
     for is_wanted in (True, False):
@@ -160,17 +157,14 @@ def _parse_flexible(frame: bytes, at: int, version: int, topic_names: Mapping[by
                 topic_id = ZERO_UUID
                 name, at = _string(frame, *_compact_length(frame, at))
             count, at = (frame[at] - 1, at + 1) if 0 < frame[at] < 0x80 else _compact_length(frame, at)
-            end = at + count * (33 if is_wanted else 4)
+            end = at + count * (_ROW_BYTES if is_wanted else 4)
+            asked.count += count
             if frame[end]:
                 return None
             if is_wanted:
-                for number, leader_epoch, offset, last_epoch, start, max_bytes, tags in _PARTITIONS(frame[at:end]):
-                    if tags:
-                        return None
-                    wanted.append((
-                        _new(PartitionKey, (name, topic_id, number)),
-                        _new(FetchPartitionData, (topic_id, offset, start, max_bytes, leader_epoch, last_epoch)),
-                    ))  # fmt: skip
+                if any(frame[at + _ROW_BYTES - 1 : end : _ROW_BYTES]):  # tagged fields
+                    return None
+                asked.topics.append((name, topic_id, frame[at:end]))
             else:
                 forgotten += [PartitionKey(name, topic_id, each) for each in decode_numbers(frame, at, count, "i")]
             at = end + 1
@@ -179,7 +173,6 @@ def _parse_flexible(frame: bytes, at: int, version: int, topic_names: Mapping[by
         field, asked.replica_id, asked.replica_epoch, tags = _REPLICA_STATE(frame, at)
         if version < 15 or field != _ONLY_REPLICA_STATE or tags:
             return None
-    asked.count = len(wanted) + len(forgotten)
     return asked, session_id, epoch
 
 
@@ -190,7 +183,7 @@ def _parse_11(frame: bytes, at: int) -> Parsed | None:
         _START(frame, at)
     )
     at += 25
-    wanted = asked.wanted = []
+    asked.topics, asked.wanted, asked.count = [], None, 0
     forgotten = asked.forgotten = []
     for is_wanted in (True, False):
         (topics,) = _INT32(frame, at)
@@ -201,21 +194,17 @@ def _parse_11(frame: bytes, at: int) -> Parsed | None:
             name, at = _string(frame, _INT16(frame, at)[0], at + 2)
             (count,) = _INT32(frame, at)
             at += 4
-            end = at + count * (28 if is_wanted else 4)
+            end = at + count * (_OLD_ROW_BYTES if is_wanted else 4)
+            asked.count += count
             if not at <= end <= len(frame):
                 return None
             if is_wanted:
-                for number, leader_epoch, offset, start, max_bytes in _PARTITIONS_11(frame[at:end]):
-                    wanted.append((
-                        _new(PartitionKey, (name, ZERO_UUID, number)),
-                        _new(FetchPartitionData, (ZERO_UUID, offset, start, max_bytes, leader_epoch, -1)),
-                    ))  # fmt: skip
+                asked.topics.append((name, ZERO_UUID, frame[at:end]))
             else:
                 forgotten += [PartitionKey(name, ZERO_UUID, each) for each in decode_numbers(frame, at, count, "i")]
             at = end
     (size,) = _INT16(frame, at)
     asked.rack_id = _string(frame, size, at + 2)[0] if size else ""
-    asked.count = len(wanted) + len(forgotten)
     return asked, session_id, epoch
 
 
@@ -253,8 +242,8 @@ def encode_topics(version: int, outcomes: Sequence[Outcome], copy_bytes: int) ->
     starts: list[tuple[int, int]] = []  # of each topic: the piece for its count, and its first outcome
     current: Any = None
     for index, (cached, result) in enumerate(outcomes):
-        if (encoded := result.encoded) and encoded[0] == version and cached.key[by] == current:
-            pieces.append(encoded[1])
+        if (encoded := result.encoded) and encoded[0] == version and encoded[1] == current:
+            pieces.append(encoded[2])
             continue
         if result.error or result.diverging_epoch is not None:
             release_parts(pieces)
@@ -293,7 +282,7 @@ def encode_topics(version: int, outcomes: Sequence[Outcome], copy_bytes: int) ->
                 ranges.append(len(pieces))
                 pieces.append(records.slice(size))
         elif result is cached.earlier:
-            result.encoded = version, pieces[-1] + b"\0" * is_flexible
+            result.encoded = version, current, pieces[-1] + b"\0" * is_flexible
         if is_flexible:
             pieces.append(b"\0")
     length, end = _encode_compact_length if is_flexible else _PACK_INT32, len(outcomes)
