@@ -92,9 +92,9 @@ def test_a_server_that_requires_a_certificate_and_a_login(cluster, tmp_path, req
     assert "ca.pem" in health(cluster, 3, "--zookeeper-config", file)
 
 
-@pytest.mark.parametrize("connect", ["", ",", f"{HOST}:port"])
-def test_a_wrong_list_is_not_healthy(cluster, connect):
-    assert "cannot check ZooKeeper" in health(cluster, 3, "--zookeeper", connect)
+@pytest.mark.parametrize("connect", ["", ",", f"{{}},{HOST}:port"])
+def test_a_wrong_list_is_not_healthy(cluster, embedded, connect):
+    assert "cannot check ZooKeeper" in health(cluster, 3, "--zookeeper", connect.format(embedded.connect))
 
 
 def test_the_servers_are_named_although_no_broker_responds(embedded):

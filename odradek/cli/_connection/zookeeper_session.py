@@ -59,7 +59,9 @@ def servers_and_tls(
 ) -> tuple[list[tuple[str, int]], ssl.SSLContext | None]:
     """Returns the hosts and ports that a broker with these settings would use, and its TLS context."""
     config = _config(read_properties(config_file, {}), connect)
-    members, _ = collect_hosts(usable_members(split_connect_string(config.get_str("zookeeper.connect"))[0]))
+    hosts, _ = split_connect_string(config.get_str("zookeeper.connect"))
+    # Each member must be usable by itself, or a mistyped one would go unchecked.
+    members, _ = collect_hosts(list(map(usable_members, hosts.split(","))))
     tls = zookeeper_tls(config)
     return members, None if tls is None else tls()
 
