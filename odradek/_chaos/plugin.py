@@ -77,9 +77,12 @@ class Chaos:
                 if self._explains:
                     self._explain()
         except KeyboardInterrupt as interrupt:
+            if not hasattr(outcome, "force_exception"):  # pluggy before 1.1; later releases warn if a wrapper raises
+                raise
             outcome.force_exception(interrupt)
-        for attempt in self._failures():
-            self._show(attempt)
+        finally:
+            for attempt in self._failures():
+                self._show(attempt)
 
     def _publish(self, attempt: Attempt) -> None:
         """Log a further seed's reports as this session's, so there is one exit status, summary and JUnit file.
