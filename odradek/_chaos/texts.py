@@ -56,15 +56,15 @@ def tally(attempts: list[Attempt]) -> str:
 
 
 def _events(fired: list[Fired], advised: set[str]) -> list[str]:
-    """List the events in their order, each with what a correct application does, unless `advised` has that."""
+    """List the events in their order, each with what a correct application does, without the `advised` sentences."""
     events = Counter((each.event.format(each.subject), each.advice) for each in fired)
     lines = []
     for (event, advice), count in events.items():
         shown = event if event.isprintable() else ascii(event)
         lines.append(f"- {shown}" + (f" ({count} times)" if count > 1 else ""))
-        if advice not in advised:
-            lines += textwrap.wrap(advice, _WIDTH, initial_indent="  ", subsequent_indent="  ")
-            advised.add(advice)
+        new = [sentence for sentence in re.split(r"(?<=\.) ", advice) if sentence not in advised]
+        lines += textwrap.wrap(" ".join(new), _WIDTH, initial_indent="  ", subsequent_indent="  ")
+        advised.update(new)
     return lines
 
 
@@ -79,10 +79,11 @@ def explanation(search: Search) -> list[str]:
     count, total = len(hits_of(smallest)), len(hits_of([firsts[each.name] for each in smallest]))
     guilty = "This fault alone makes" if count == 1 else f"These {count} faults together make"
     lines = [f"{guilty} the test fail ({total} fired, {counted(search.runs, 'rerun')}):"]
+    advised: set[str] = set()
     for rerun in (each for each in smallest if each.fired):
         original, fired = firsts[rerun.name], rerun.fired
         lines += [] if original is first else [f"Earlier on the same cluster, during {rerun.name}:"]
-        lines += _events([each._replace(subject=_subject_in(original, each)) for each in fired], set())
+        lines += _events([each._replace(subject=_subject_in(original, each)) for each in fired], advised)
         lines.append(f"To test this without chaos, begin {'the' if original is first else 'that'} test with:")
         lines += [] if rerun.argument else [f"    {_IMPORT}"]
         lines += [f"    {_call(original, rerun, each, fired[:index])}" for index, each in enumerate(fired)]

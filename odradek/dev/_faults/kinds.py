@@ -11,7 +11,7 @@ from odradek.dev._faults.rules import Rule
 class Kind(NamedTuple):
     """Users choose and spare faults by `name`, which similar kinds share. `cause` groups the failures in a run's
     summary. `event` is unique, and takes the topic, group or id that was hit. The API of `rule` is that of the request.
-    `milder` is a kind that this one includes."""
+    `milder` is a kind that this one includes. A report gives each sentence of `advice` once."""
 
     name: str
     cause: str
@@ -159,7 +159,7 @@ _COMMIT_REJECTED: Final = Kind(
     "a commit was rejected",
     "A commit of group {} failed with UNKNOWN_MEMBER_ID: the consumer had been removed, as after a long pause.",
     f"Commit after the processing, catch the commit's error, and keep polling. {_REPEATS} With transactions, send the "
-    f"offsets in the transaction. When the consumer rejoins, {_ASSIGNED_AGAIN}",
+    f"offsets in the transaction. The consumer then rejoins. {_ASSIGNED_AGAIN}",
     _error("UNKNOWN_MEMBER_ID"),
 )
 _COMMIT_POSTPONED: Final = Kind(
@@ -210,7 +210,7 @@ _END_UNANSWERED: Final = Kind(
     _END_POSTPONED.name,
     _END_POSTPONED.cause,
     "A transaction of {} ended, but the response was lost.",
-    "Repeat the call after a retriable error; do not send the records again.",
+    "Repeat the call after a retriable error. Do not send the records again.",
     _RESPONSE_LOST,
 )
 TRANSACTIONS: Final = Family(

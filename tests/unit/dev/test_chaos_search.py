@@ -9,9 +9,9 @@ from odradek._chaos.attempts import Attempt, Journal
 from odradek._chaos.commands import to_repeat
 from odradek._chaos.search import Search, Verdict, hits_of, next_session
 from odradek._chaos.settings import Choice, seeds_of
-from odradek._chaos.texts import explanation
+from odradek._chaos.texts import explanation, report
 from odradek.dev._faults.chaos import Shot
-from odradek.dev._faults.kinds import FAMILIES
+from odradek.dev._faults.kinds import BY_EVENT, FAMILIES
 
 
 def shot(name, number=0, ordinal=0):
@@ -20,8 +20,8 @@ def shot(name, number=0, ordinal=0):
 
 
 def attempt(shots, symptom, subject="orders", **facts):
-    texts = {"cause": "", "advice": "", "subject": subject, "api": "Produce", "client_id": "shop"}
-    fired = [{"place": each[:3], "event": each.event, **texts} for each in shots]
+    texts = {"cause": "", "subject": subject, "api": "Produce", "client_id": "shop"}
+    fired = [{"place": each[:3], "event": each.event, "advice": BY_EVENT[each.event].advice, **texts} for each in shots]
     outcomes = [{"fired": fired, "cluster": "a", "has_requests": True}]
     facts = {"name": "test", "seed": "1", "has_run": True, "argument": "kafka"} | facts
     return Attempt(failure=object() if symptom else None, symptom=str(symptom), outcomes=outcomes, **facts)
@@ -218,3 +218,13 @@ def test_seeds(tmp_path):
 def test_a_wrong_kind_is_refused(spare, message):
     with pytest.raises(pytest.UsageError, match=message):
         Choice().amended(spare=spare)
+
+
+def test_a_report_gives_each_piece_of_advice_once():
+    plan = {"first": [shot("rebalance")], "second": [shot("handover", ordinal=1), shot("rejected-commit")]}
+    attempts = session(plan, lambda name, _: name == "second")
+    guilty = SimpleNamespace(first=attempts[-1], smallest=attempts, verdict=Verdict.GUILTY, runs=1)
+    for search in (None, guilty):
+        text = " ".join(" ".join(report(attempts[-1], search)).split())
+        for advice in ("on_assign runs again", "use earliest", "Reading resumes", "Forget a", "catch the commit's"):
+            assert text.count(advice) == 1, text
