@@ -14,37 +14,50 @@ import click
 from odradek.cli._terminal.table import escaped
 from odradek.network.version import VERSION
 
-# name -> (module, one line for --help); the module's `command` is the click command.
-COMMANDS = {
-    "acls": ("odradek.cli._admin.acls", "List, add and remove access control lists."),
-    "api-versions": ("odradek.cli._admin.api_versions", "Show the APIs and versions that the brokers support."),
-    "bench": ("odradek.cli._records.bench", "Measure produce and consume throughput and latency."),
-    "brokers": ("odradek.cli._replicas.brokers", "List, rebalance and decommission brokers."),
-    "cluster": ("odradek.cli._admin.cluster", "Describe the cluster and check its health."),
-    "completion": ("odradek.cli.completion", "Print the completion script of a shell."),
-    "configs": ("odradek.cli._admin.configs", "Show and change broker, topic and group configs and quotas."),
-    "consume": ("odradek.cli._records.consume", "Print the records of topics."),
-    "delete-records": ("odradek.cli._admin.delete_records", "Delete records before an offset."),
-    "dev": ("odradek.cli._services.dev", "Run a local cluster of real processes."),
-    "elect-leaders": ("odradek.cli._replicas.elect_leaders", "Elect preferred (or unclean) leaders."),
-    "features": ("odradek.cli._admin.features", "Show and enable the features of Kafka 4."),
-    "get-offsets": ("odradek.cli._admin.get_offsets", "Show the earliest or latest offsets, or those at a time."),
-    "groups": ("odradek.cli._groups.groups", "Inspect consumer groups and change their offsets."),
-    "log": ("odradek.cli._logs.log", "Dump and verify log files, and deal with damage."),
-    "log-dirs": ("odradek.cli._replicas.log_dirs", "Show log directories, their replicas and their disks."),
-    "produce": ("odradek.cli._records.produce", "Send lines of standard input or of files to a topic."),
-    "profile": ("odradek.cli._connection.profile", "Manage named connection profiles."),
-    "reassign": ("odradek.cli._replicas.reassign", "Move replicas between brokers."),
-    "registry": ("odradek.cli._services.registry", "Run a schema registry."),
-    "remote": ("odradek.cli._remote.command", "Verify and repair the store of tiered topics, and restore from it."),
-    "schemas": ("odradek.cli._schemas.command", "List, register, check, delete and copy schemas."),
-    "server": ("odradek.cli._services.server", "Run a broker, or several with --processes."),
-    "spark": ("odradek.cli.spark", "Run the Spark jobs, or package them."),
-    "topics": ("odradek.cli._admin.topics", "Create, list, describe, alter and delete topics."),
-    "transactions": ("odradek.cli._admin.transactions", "Inspect transactions and abort hanging ones."),
-    "users": ("odradek.cli._admin.users", "List, set and delete SCRAM users."),
-    "zookeeper": ("odradek.cli._services.zookeeper", "Run a ZooKeeper server for development."),
+# heading in --help -> name -> (module, one line for --help); the module's `command` is the click command.
+_JOBS = {
+    "Run a cluster": {
+        "dev": ("odradek.cli._services.dev", "Run a local cluster of real processes."),
+        "server": ("odradek.cli._services.server", "Run a broker, or several with --processes."),
+        "registry": ("odradek.cli._services.registry", "Run a schema registry."),
+        "zookeeper": ("odradek.cli._services.zookeeper", "Run a ZooKeeper server for development."),
+    },
+    "Write and read records": {
+        "produce": ("odradek.cli._records.produce", "Send lines of standard input or of files to a topic."),
+        "consume": ("odradek.cli._records.consume", "Print the records of topics."),
+        "get-offsets": ("odradek.cli._admin.get_offsets", "Show the earliest or latest offsets, or those at a time."),
+        "delete-records": ("odradek.cli._admin.delete_records", "Delete records before an offset."),
+        "schemas": ("odradek.cli._schemas.command", "List, register, check, delete and copy schemas."),
+        "spark": ("odradek.cli.spark", "Run the Spark jobs, or package them."),
+    },
+    "Manage topics and clients": {
+        "topics": ("odradek.cli._admin.topics", "Create, list, describe, alter and delete topics."),
+        "groups": ("odradek.cli._groups.groups", "Inspect consumer groups and change their offsets."),
+        "configs": ("odradek.cli._admin.configs", "Show and change broker, topic and group configs and quotas."),
+        "transactions": ("odradek.cli._admin.transactions", "Inspect transactions and abort hanging ones."),
+        "users": ("odradek.cli._admin.users", "List, set and delete SCRAM users."),
+        "acls": ("odradek.cli._admin.acls", "List, add and remove access control lists."),
+    },
+    "Operate a cluster": {
+        "cluster": ("odradek.cli._admin.cluster", "Describe the cluster and check its health."),
+        "brokers": ("odradek.cli._replicas.brokers", "List, rebalance and decommission brokers."),
+        "reassign": ("odradek.cli._replicas.reassign", "Move replicas between brokers."),
+        "elect-leaders": ("odradek.cli._replicas.elect_leaders", "Elect preferred (or unclean) leaders."),
+        "features": ("odradek.cli._admin.features", "Show and enable the features of Kafka 4."),
+        "api-versions": ("odradek.cli._admin.api_versions", "Show the APIs and versions that the brokers support."),
+        "bench": ("odradek.cli._records.bench", "Measure produce and consume throughput and latency."),
+    },
+    "Inspect and repair storage": {
+        "log-dirs": ("odradek.cli._replicas.log_dirs", "Show log directories, their replicas and their disks."),
+        "log": ("odradek.cli._logs.log", "Dump and verify log files, and deal with damage."),
+        "remote": ("odradek.cli._remote.command", "Verify and repair the store of tiered topics, and restore from it."),
+    },
+    "Set up the command line": {
+        "profile": ("odradek.cli._connection.profile", "Manage named connection profiles."),
+        "completion": ("odradek.cli.completion", "Print the completion script of a shell."),
+    },
 }
+COMMANDS = dict(sorted(row for commands in _JOBS.values() for row in commands.items()))
 
 
 class LazyGroup(click.Group):
@@ -63,9 +76,11 @@ class LazyGroup(click.Group):
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        rows = [(name, COMMANDS[name][1]) for name in self.list_commands(ctx)]
-        with formatter.section("Commands"):
-            formatter.write_dl(rows)
+        present, width = self.list_commands(ctx), max(map(len, COMMANDS))
+        for job, commands in _JOBS.items():
+            rows = [(name.ljust(width), text) for name, (_, text) in commands.items() if name in present]
+            with formatter.section(job):
+                formatter.write_dl(rows)
 
 
 FIRST_STEPS = """\
@@ -83,7 +98,10 @@ odradek --help lists all commands.
 @click.version_option(VERSION, prog_name="odradek")
 @click.pass_context
 def odradek(context: click.Context) -> None:
-    """Odradek: a Kafka-compatible message broker."""
+    """Odradek: a Kafka-compatible message broker.
+
+    Start with `odradek dev`, which runs three brokers until Ctrl-C. The other commands find that cluster by themselves.
+    """
     if context.invoked_subcommand is None:
         click.echo(FIRST_STEPS, nl=False)
 

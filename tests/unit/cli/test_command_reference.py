@@ -93,3 +93,12 @@ def test_bash_reads_the_script() -> None:
         ["bash", "-c", f"{script}\ncomplete -p odradek"], capture_output=True, text=True, env=environment, check=True
     )
     assert "-F _odradek_completion odradek" in done.stdout
+
+
+def test_the_help_names_a_first_step_and_groups_every_command():
+    context = click.Context(odradek, info_name="odradek")
+    head, _, groups = odradek.get_help(context).partition("Run a cluster:\n")
+    assert "`odradek dev`" in head
+    names = [re.findall(r"^  ([a-z-]+) ", group, re.MULTILINE) for group in groups.split("\n\n")]
+    assert max(map(len, names)) < 10
+    assert sorted(name for group in names for name in group) == odradek.list_commands(context)
