@@ -66,7 +66,8 @@ _NOT_YET = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.LEADER_NOT
 _FIRST_BOOTSTRAP_ID = -1
 # A broker can hang with its socket open, so a call that any broker can answer first waits for only a part of its time.
 _ANY_PARTS = 3
-# Brokers answer these promptly, and a second copy does no harm. Any other request may still be at work.
+# Brokers answer these promptly, and a second copy does no harm, so they are repeated after the request timeout.
+# Any other request may still be at work then.
 _REPEATABLE = frozenset(
     {
         ApiKey.METADATA,
@@ -129,6 +130,7 @@ class ClusterClient:
         reconnect_backoff_max_ms: int = 1_000,
         max_idle_ms: int = 540_000,
         warn: Callable[[str], None] | None = None,
+        on_lost_response: Callable[[Request], None] | None = None,
     ) -> None:
         """`bootstrap` is `host:port,host:port` or a list. `topic_patience_ms` is how long a topic that a broker does
         not know is asked for again, as it may have been made a moment ago. Raises ValueError for an address that is
@@ -142,6 +144,9 @@ class ClusterClient:
         that was idle for `max_idle_ms` (-1: no limit) is replaced, because a firewall may have forgotten it.
 
         `warn` is told what the client waits for, once a wait has lasted a few seconds.
+
+        Every request is sent again if its connection fails, although the broker may have carried it out.
+        `on_lost_response` is told of each such request.
         """
         addresses = parse_bootstrap(bootstrap)
         self.waits = LongWaits(clock, warn, addresses)
@@ -165,6 +170,7 @@ class ClusterClient:
             reconnect_backoff_max_ms=reconnect_backoff_max_ms,
             max_idle_ms=max_idle_ms,
             waits=self.waits,
+            on_lost_response=on_lost_response,
         )
         self._any = AnyBroker(addresses, self._pool, clock, self.waits)
         self._condition = threading.Condition()

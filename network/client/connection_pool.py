@@ -6,7 +6,7 @@ import contextlib
 import selectors
 import threading
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -75,7 +75,9 @@ class ConnectionPool:
         reconnect_backoff_max_ms: int = 0,
         max_idle_ms: int = -1,
         waits: LongWaits | None = None,
+        on_lost_response: Callable[[Request], None] | None = None,
     ) -> None:
+        self._on_lost_response = on_lost_response
         self._waits = waits or LongWaits(clock)
         self._open_connection = partial(
             Connection,
@@ -117,7 +119,12 @@ class ConnectionPool:
 
         with self.borrowed(broker, end_of_step()) as (connection, versions), self._waits.on(broker):
             version = choose_version(message.API_KEY, versions, max_version)
-            response = connection.call(message, version, self._left(end_of_step()))
+            try:
+                response = connection.call(message, version, self._left(end_of_step()))
+            except ConnectionFailed:
+                if self._on_lost_response is not None:
+                    self._on_lost_response(message)
+                raise
         self._waits.responded(broker)
         with self._condition:
             self._history(broker).responded(self._clock.monotonic_ms())

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+import socket
+import ssl
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
@@ -23,6 +25,7 @@ _SUBJECT_SOFT_DELETED, _VERSION_SOFT_DELETED = 40404, 40406
 _CONTENT = ("schema", "schemaType", "references", "metadata", "ruleSet")
 _PAGE = 5000
 _MAX_PAGES = 1000
+_NOT_SENT = (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationError)
 
 
 class RefusedError(RegistryError):
@@ -218,7 +221,27 @@ class RegistryAdmin(HttpRegistry):
                 raise ValueError("the response is not that of a schema registry")
             return found
 
-        return self._retried(f"{path}?{urlencode(given)}" if given else path, ask)
+        retried = self._retried_deletion if method == "DELETE" else self._retried
+        return retried(f"{path}?{urlencode(given)}" if given else path, ask)
+
+    def _retried_deletion(self, path: str, ask: Callable[[str, str], Any]) -> Any:
+        """A retry is refused if an earlier attempt has taken effect, so its error alone would mislead."""
+        may_be_done = False
+
+        def attempt(base: str, target: str) -> Any:
+            nonlocal may_be_done
+            try:
+                return ask(base, target)
+            except OSError as error:
+                may_be_done |= not isinstance(error, _NOT_SENT)
+                raise
+
+        try:
+            return self._retried(path, attempt)
+        except RegistryError as error:
+            if may_be_done:
+                error.args = (f"the outcome is unknown, because an earlier attempt may have taken effect: {error}",)
+            raise
 
 
 def content_of(response: Json) -> Json:

@@ -203,3 +203,21 @@ def test_a_registry_without_contexts_paging_or_the_newer_check_route(registry):
     with mock.patch.object(RegistryAdmin, "_call", older):
         assert "older" in schemas("list").out.split()
         assert schemas("check", "older", "-", schema=avro("B")).code == 1
+
+
+@pytest.mark.parametrize("is_sent", [True, False])
+def test_a_deletion_without_a_response(registry, monkeypatch, is_sent):
+    admin, send = RegistryAdmin(registry.url), RegistryAdmin._send
+
+    def fail_once(*arguments):
+        monkeypatch.setattr(RegistryAdmin, "_send", send)
+        if not is_sent:
+            raise ConnectionRefusedError
+        registry.register("unanswered", avro("Unanswered"))
+        assert send(*arguments).status == 200
+        raise ConnectionResetError
+
+    monkeypatch.setattr(RegistryAdmin, "_send", fail_once)
+    with pytest.raises(RefusedError) as raised:
+        admin.delete("unanswered", None)
+    assert ("outcome is unknown" in str(raised.value)) == is_sent

@@ -11,6 +11,7 @@ import click
 from odradek.broker.security.acls import ALL_OPERATIONS, ALLOW, ANY, DENY, LITERAL, MATCH, PREFIXED
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.cli._connection.client import bootstrap_option, cluster
+from odradek.cli._connection.lost_responses import is_outcome_unknown
 from odradek.cli._terminal.output import line, listing, say
 from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
@@ -221,7 +222,10 @@ def remove(bootstrap_server: str, force: bool, **options: Any) -> None:
     for acl in removed:
         about = (acl.resource_type, acl.resource_name, acl.pattern_type)
         say(_text(about, acl), **_facts(about, acl))
-    line(f"Removed {counted(len(removed), 'ACL')}.")
+    if is_outcome_unknown():
+        line("No matching ACL is left, but it is unknown how many were removed.")
+    else:
+        line(f"Removed {counted(len(removed), 'ACL')}.")
 
 
 def _check_principals(principals: Iterable[str]) -> None:

@@ -12,6 +12,7 @@ import click
 
 from odradek.cli._connection.client_keys import BOOTSTRAP
 from odradek.cli._connection.client_settings import ClientSettings, parse_settings, read_settings
+from odradek.cli._connection.lost_responses import warn_of_lost_response
 from odradek.cli._connection.profiles import SERVERS, Found, find
 from odradek.cli._terminal.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli._terminal.output import output_option, prefer, warn
@@ -179,9 +180,16 @@ def cluster(servers: str) -> Iterator[ClusterClient]:
     if "reconnect_backoff_max_ms" in times:
         times.setdefault("reconnect_backoff_ms", _RECONNECT_BACKOFF_MS)
     client_id = settings.get("client.id") or CLIENT_ID
+    on_lost = functools.partial(warn_of_lost_response, click.get_current_context())
     try:
         client = ClusterClient(
-            servers, client_id, SystemClock(), topic_patience_ms=TOPIC_PATIENCE_MS, wrap=wrap, **times
+            servers,
+            client_id,
+            SystemClock(),
+            topic_patience_ms=TOPIC_PATIENCE_MS,
+            wrap=wrap,
+            on_lost_response=on_lost,
+            **times,
         )
     except ValueError as error:
         raise CommandError(f"--bootstrap-server: {error}; expected HOST:PORT,...", exit_code=2) from None

@@ -7,6 +7,7 @@ import re
 import click
 
 from odradek.cli._connection.client import bootstrap_option, cluster
+from odradek.cli._connection.lost_responses import is_outcome_unknown
 from odradek.cli._replicas.reassignments import current_replicas
 from odradek.cli._terminal.output import note, rows
 from odradek.client.cures import describe
@@ -48,5 +49,7 @@ def command(partition: str, bootstrap_server: str, force: bool) -> None:
         raise CommandError(f"{tp}: {outcome.error_message}; bring that copy back, or give it up too with --force")
     if outcome.error_code:
         raise CommandError(f"{tp}: {describe(outcome.error_code, outcome.error_message or None)}")
-    if not outcome.offsets:
+    if is_outcome_unknown():
+        note(f"This report may lack offsets that were given up; see the log of the leader of {tp}.")
+    elif not outcome.offsets:
         note(f"Nothing was given up: the leader of {tp} has no damage, or has repaired it.")

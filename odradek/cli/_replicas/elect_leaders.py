@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from odradek.cli._connection.client import bootstrap_option, cluster
+from odradek.cli._connection.lost_responses import is_outcome_unknown
 from odradek.cli._replicas.reassignment_files import by_topic, names, read_partitions
 from odradek.cli._terminal.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli._terminal.output import say
@@ -80,10 +81,11 @@ def command(
                 elected.append(tp)
     if elected:
         say(f"Elected {kind} leaders of {names(elected)}.", type=kind, elected=list(map(str, elected)))
+    nothing = "No further election was needed" if is_outcome_unknown() else "No election was needed"
     if unneeded:
-        say(f"No election was needed for {names(unneeded)}.", type=kind, unneeded=list(map(str, unneeded)))
+        say(f"{nothing} for {names(unneeded)}.", type=kind, unneeded=list(map(str, unneeded)))
     if not elected and not unneeded and not failed:
-        say("No election was needed.", type=kind, elected=[])
+        say(f"{nothing}.", type=kind, elected=[])
     if failed:
         raise CommandError("; ".join(sorted(failed)))
 
