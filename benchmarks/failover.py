@@ -13,6 +13,8 @@ every broker tells of every partition that all its replicas are in sync. Of Odra
 also, from the controller's log: the events of the controller that they are made of, and what of these was waiting for
 answers of ZooKeeper.
 
+The broker that is killed, and later restarted, is never the controller, whose failover has its own figure.
+
 Every wait is bounded, by a minute and more with more partitions; 5,000 are a few minutes a kind with `--rounds 1`.
 """
 
@@ -68,6 +70,11 @@ def wait(condition: Callable[[], bool], limit: float, what: str, interval_ms: in
         raise RuntimeError(f"not within {limit:g} s: {what}")
 
 
+def controller_id(cluster: Cluster) -> int:
+    with zookeeper_client(cluster.zookeeper) as zk:
+        return int(json.loads(zk.get("/controller")[0])["brokerid"])
+
+
 class ControllerLog:
     """What Odradek's brokers tell from here on of the events that they process as controllers."""
 
@@ -77,8 +84,7 @@ class ControllerLog:
 
     def seconds(self, *events: str) -> tuple[float, float]:
         """Of the present controller, once one of these events is over: in them, and in waiting for ZooKeeper."""
-        with zookeeper_client(self._cluster.zookeeper) as zk:
-            controller = self._cluster.brokers[json.loads(zk.get("/controller")[0])["brokerid"]]
+        controller = self._cluster.brokers[controller_id(self._cluster)]
         told: list[tuple[float, float]] = []
 
         def is_over() -> bool:
@@ -249,6 +255,8 @@ def controller_failover(cluster: Cluster, limit: float) -> float:
 
 def leader_failover(cluster: Cluster, leader: Broker, topic: str, limit: float) -> tuple[float, float]:
     """Seconds from the kill of the leader, and from the end of its session, to the first acknowledged record."""
+    if partitions_of(leader, topic)[0][0] != leader.broker_id or controller_id(cluster) == leader.broker_id:
+        raise RuntimeError(f"broker {leader.broker_id} must lead {topic}, and must not be the controller")
     ended: list[float] = []
     with zookeeper_client(cluster.zookeeper) as zk:
         zk.exists(f"/brokers/ids/{leader.broker_id}", watch=lambda _: ended.append(time.monotonic()))
@@ -270,24 +278,26 @@ def measure(kind: Kind, directory: Path, zookeeper: str, partitions: int, failur
         patient = {"socket.timeout.ms": int(min(limit, 300) * 1000)}
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0, **patient})
         config = {"min.insync.replicas": "2"}
-        admin.create_topics([NewTopic("small", 1, replica_assignment=[[2, 1, 0]], config=config)])["small"].result(60)
-        produce(cluster, "small", limit)
+        for first in range(3):  # any broker may win the controller's election, so each leads a topic
+            name, replicas = f"small-{first}", [(first + step) % 3 for step in range(3)]
+            admin.create_topics([NewTopic(name, 1, replica_assignment=[replicas], config=config)])[name].result(60)
+            produce(cluster, name, limit)
         began = time.monotonic()
         many = NewTopic("many", partitions, 3)
         admin.create_topics([many], operation_timeout=limit, request_timeout=limit + 10)["many"].result(limit + 20)
         wait(lambda: known_everywhere(cluster, "many", partitions), limit, f"{partitions} partitions known", 50)
         create = time.monotonic() - began
         broker_mb = statistics.mean(resident_mb(b.process.pid) for b in cluster.brokers if b.process is not None)
-        idle = {"record_ms": record_ms(cluster, "small"), "idle_cpu": idle_cpu(cluster)}
+        idle = {"record_ms": record_ms(cluster, "small-2"), "idle_cpu": idle_cpu(cluster)}
         events = ControllerLog(cluster)
         controller = controller_failover(cluster, limit)
         if kind == "odradek":
             own["controller_events"], own["controller_zookeeper"] = events.seconds("Reelect")
-        leader = cluster.brokers[2]
+        leader = cluster.brokers[(controller_id(cluster) + 1) % 3]  # its successor is not the controller either
         events = ControllerLog(cluster)
-        failover, after_session = leader_failover(cluster, leader, "small", limit)
+        failover, after_session = leader_failover(cluster, leader, f"small-{leader.broker_id}", limit)
         if kind == "odradek":
-            own["failover_events"], own["failover_zookeeper"] = events.seconds("BrokerChange", "Reelect")
+            own["failover_events"], own["failover_zookeeper"] = events.seconds("BrokerChange")
         leader.wait_forgotten()
         leader.start()
         cluster.wait_ready()
@@ -362,7 +372,7 @@ def show(medians: dict[str, dict[str, float]], conditions: Mapping[str, Conditio
         "controller": f"controller failover with {partitions} partitions, until it has made a topic, s",
         "controller_events": "of that, the new controller taking over, s",
         "controller_zookeeper": "of that, waiting for ZooKeeper, s",
-        "failover": f"leader killed to first acknowledged record, s (session {SESSION_MS / 1000:g} s)",
+        "failover": f"leader (not controller) killed to first acknowledged record, s (session {SESSION_MS / 1000:g} s)",
         "after_session": "of that, after the session ended, s",
         "failover_events": "of that, the controller electing leaders of all its partitions, s",
         "failover_zookeeper": "of that, waiting for ZooKeeper, s",
