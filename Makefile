@@ -9,24 +9,6 @@
 # make test-long     all other tests, suite by suite; SUITE='mixed spark' selects some
 # make contract      the tests that run on both Odradek and Apache Kafka, with Kafka's half and bulk volumes
 # make check         lint, types and the unit tests of `make test`
-# One suite, whatever the tier of its tests:
-#   make applications  Kafka Connect, Flink, Kafka Streams and other applications
-#   make clients       client libraries, consumer groups and the operator's commands
-#   make cluster       several brokers, also mixed with Apache Kafka's
-#   make faults        killed brokers, hostile clients and full disks
-#   make fuzz          malformed frames and files
-#   make campaign      clients, transactions and groups while brokers and ZooKeeper servers fail
-#   make simulation    brokers on a simulated clock, network and disk
-#   make soak          the trend analysis of the soak test
-#   make installation  the wheel, the import aliases and the public interface
-#   make operations    the runbooks and the dashboard
-#   make site          the documentation's build, names, links and commands
-#   make console       the console in a browser
-#   make zookeeper     the embedded ZooKeeper beside Apache ZooKeeper
-#   make reference     files exchanged with Apache Kafka
-#   make tiering       tiered storage on real brokers and an S3 server
-#   make spark         the Spark source and sink
-#   make cluster-test  the Compose cluster in containers
 # make spark-versions   the Spark source and sink on PySpark 4.0 to 4.3, and the error on 3.5; downloads 2 GB
 # make dependencies  a smoke suite on the lowest and the newest dependencies
 # make lock          updates tests/constraints.txt to the newest versions
@@ -64,6 +46,7 @@ TIMES := --durations=15
 SINCE ?= HEAD
 UNIT_TESTS = $(call size,small) $(PYTEST) --tier default tests/unit
 FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*.py) tests/unit/log/test_partition_log.py
+# Each of these targets runs one folder of tests, whatever their tiers. The help offers `make test-long` instead.
 SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
 .PHONY: help run up bench test test-changed test-system test-fallback test-long contract lock check lint types unit dependencies spark-versions generate docs $(SUITES) clean

@@ -10,14 +10,17 @@ import pytest
 
 from tests.support.paths import ROOT
 
-TARGETS = re.findall(r"^# +make ([a-z-]+)", (ROOT / "Makefile").read_text(), re.MULTILINE)
+MAKEFILE = (ROOT / "Makefile").read_text()
+TARGETS = re.findall(r"^# +make ([a-z-]+)", MAKEFILE, re.MULTILINE)
+UNLISTED = ["cluster-test", *re.search(r"^SUITES := (.*)", MAKEFILE, re.MULTILINE)[1].split()]
 
 
 def test_help_names_the_commands() -> None:
-    assert {"run", "up", "test", "check", "contract", "spark", "cluster-test", "cluster-up"} <= set(TARGETS)
+    assert {"run", "up", "test", "check", "contract", "test-long", "cluster-up"} <= set(TARGETS)
+    assert not set(UNLISTED) & set(TARGETS)
 
 
-@pytest.mark.parametrize("target", TARGETS)
+@pytest.mark.parametrize("target", TARGETS + UNLISTED)
 def test_the_command_exists(target: str) -> None:
     done = subprocess.run(
         ["make", "--dry-run", target, "WITH="], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False
