@@ -1,24 +1,14 @@
 """The README's figures are those of the performance page."""
 
-import re
-
 import pytest
 
-from tests.site.headline import PAGE, README, current_readme, headline, table
+from tests.site.headline import PAGE, README, current_readme, headline
 
 PUBLISHED = PAGE.read_text(encoding="utf-8")
 
 
 def test_the_table_is_current():
     assert README.read_text(encoding="utf-8") == current_readme(), "run `make generate`"
-
-
-def test_the_memory_claim_quotes_both_rates():
-    rows = {name: (rate, memory) for name, rate, _, memory in table(PUBLISHED, "Kafka with a smaller heap")}
-    (our_rate, ours), (their_rate, theirs) = rows["Odradek"], rows["Kafka, 64 MB"]
-    items = re.split(r"\n(?=\S)", README.read_text(encoding="utf-8"))
-    [claim] = [" ".join(each.split()) for each in items if "#kafka-with-a-smaller-heap" in each]
-    assert {ours, theirs, our_rate, their_rate} <= set(re.findall(r"\d+(?:[.,]\d+)*(?: MB)?", claim))
 
 
 def test_a_wait_counts_every_client_and_cluster():

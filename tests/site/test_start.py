@@ -119,10 +119,10 @@ def test_spark(tmp_path: Path) -> None:
 
 def test_the_readme_reads_a_greeting_with_spark(tmp_path):
     [program] = blocks("../../README.md", "python")
-    commands = re.findall(r"^    (.*odradek .* greetings)$", (ROOT / "README.md").read_text(), re.MULTILINE)
+    commands = re.findall(r"^    (.*odradek .* greetings.*)$", (ROOT / "README.md").read_text(), re.MULTILINE)
     with Cluster(brokers=3, data_dir=tmp_path / "data") as cluster:
         script = re.sub(r"docker compose exec .*?broker-0 ", "", "\n".join(commands))  # tests/docker has containers
-        run([], tmp_path, script, ODRADEK_BOOTSTRAP_SERVERS=cluster.bootstrap_servers)
+        assert "hello" in run([], tmp_path, script, ODRADEK_BOOTSTRAP_SERVERS=cluster.bootstrap_servers).splitlines()
         program = program.replace(ADDRESS, cluster.bootstrap_servers)
         assert "|hello|" in run_unactivated(program, tmp_path)
 
