@@ -8,8 +8,9 @@ import pytest
 from odradek.cli._admin import zookeeper_health
 from odradek.dev.processes import free_ports
 from odradek.dev.zookeeper import EmbeddedZooKeeper
+from tests.site.test_site import commands_in
 from tests.support.certificates import Authority
-from tests.support.cluster import CLOCK, HOST, running_cluster
+from tests.support.cluster import CLOCK, HOST, ROOT, running_cluster
 from tests.support.commands import run
 from tests.support.ensemble import Ensemble
 from tests.support.polling import eventually
@@ -70,6 +71,13 @@ def test_the_embedded_server(cluster, embedded):
     name = f"localhost:{embedded.port}"
     found = json.loads(health(cluster, 0, "--zookeeper", f" {name}, {name}/kafka", "--json"))
     assert found["zookeeper"] == [{"server": name, "mode": "standalone", "problem": None}]
+
+
+def test_the_command_of_the_manual(cluster, embedded, tmp_path):
+    (tmp_path / "0.properties").write_text(f"zookeeper.connect={embedded.connect}\n")
+    [command] = commands_in(ROOT / "docs" / "monitoring" / "health.md")
+    options = command.removeprefix("odradek cluster health").replace("/etc/odradek", str(tmp_path)).split()
+    assert "1 of 1 server serving" in health(cluster, 0, *options)
 
 
 def test_a_server_that_requires_a_certificate_and_a_login(cluster, tmp_path, request):

@@ -20,7 +20,7 @@ ZOOKEEPER = "tests/operations/test_reference_pages.py::test_zookeeper_of_one_nod
 SECURITY = "tests/operations/test_security_page.py::test_from_nothing_to_scram"
 
 RUN = {
-    "README.md": "tests/cluster/test_dev.py::test_a_cluster_comes_up_and_leaves_nothing",
+    "docs/monitoring/health.md": "tests/cluster/test_zookeeper_health.py::test_the_command_of_the_manual",
     "docs/monitoring/client-telemetry.md": REFERENCE,
     "docs/kafka/kafka-4.md": "tests/cluster/test_features.py::test_the_commands_of_the_manual",
     "docs/monitoring/logging.md": REFERENCE,
