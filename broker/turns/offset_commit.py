@@ -83,7 +83,7 @@ class OffsetCommitGroups:
             except Exception as error:
                 fail_request(request, broker, error)
         if any(map(has_more, taken)) and not broker.replica_manager.disks.has_several:
-            broker.read_ahead.gather(taken, partial(_terms_of, broker), _of_same_group)
+            broker.read_ahead.gather(taken, partial(_terms_of, broker), partial(_of_same_group, decisions))
         if len(requests) > 1 and broker.replica_manager.disks.has_several:
             _by_directory(broker, taken, _directory_of, itemgetter(0), partial(self._commit, decisions, began_ns))
         else:
@@ -132,8 +132,11 @@ def _terms_of(broker: BrokerContext, taken: _Taken) -> Terms | None:
     return taken.request.size * per_byte, broker.read_ahead.depth
 
 
-def _of_same_group(last: _Taken, request: Request) -> _Taken | None:
+def _of_same_group(decisions: Decisions, last: _Taken, request: Request) -> _Taken | None:
     """A commit for the same group needs no more waiting than the last one does. Raises ProtocolError."""
+    known = last.commit
+    if isinstance(known, Decision) and (offsets := known.offsets_in(request)) and decisions.is_allowed(request, known):
+        return _Taken(request, known, offsets, last.partition, last.log)
     commit = _parse_small(request)
     if commit is None or commit.committer.group_id != last.commit.committer.group_id:
         return None

@@ -107,6 +107,16 @@ def test_any_change_of_the_request_is_stored(consumer):
     assert (consumer.commit(10), consumer.is_stored) == (0, True)
 
 
+def test_commits_that_arrive_together_all_repeat_the_decision(consumer):
+    before = consumer.repeats
+    for offset in (20, 30, 10):
+        consumer.message.topics[0].partitions[0].committed_offset = offset
+        consumer.client.send(consumer.message, 9)
+    consumer.broker.turn(consumer.client)
+    errors = {each.error_code for _ in range(3) for each in consumer.client.response().topics[0].partitions}
+    assert (errors, consumer.repeats - before, consumer.is_stored) == ({0}, 3, True)
+
+
 def test_metadata_that_is_too_long_is_refused_every_time(consumer):
     partitions = consumer.message.topics[0].partitions
     del partitions[1:]
