@@ -65,8 +65,12 @@ class _RepeatedContext(FetchContext):
         self._new_rows: dict[CachedPartition, bytes] = {}
         self.cached = []
         for name, topic_id, block in topics:
+            find = known.get((name, topic_id), _UNKNOWN).by_row.get
+            if only := find(block):  # splitting a topic with one partition would cost more than decoding it
+                self.cached.append(only)
+                continue
             rows = _rows.split(version, block)
-            found: list[Any] = list(map(known.get((name, topic_id), _UNKNOWN).by_row.get, rows))
+            found: list[Any] = list(map(find, rows))
             if places := list(compress(count(), map(not_, found))):
                 wanted = _rows.decode(version, [(name, topic_id, b"".join(map(rows.__getitem__, places)))])
                 for at, (key, data) in zip(places, wanted, strict=True):

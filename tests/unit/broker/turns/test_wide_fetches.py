@@ -5,6 +5,7 @@ from unittest import mock
 
 import pytest
 
+from odradek.broker.fetching import _rows
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.requests._fetch import admission, reading
 from odradek.network.protocol.errors import ErrorCode
@@ -123,6 +124,16 @@ def test_only_the_changed_partition_is_read(broker, topic):
         broker.call(produce_request(topic, batch([b"value"]), partition=7), 9)
         assert len(consumer.receive()) == PARTITIONS
     assert (read.call_count, consumer.offsets[7]) == (1, 1)
+
+
+def test_known_topics_with_one_partition_are_not_split(broker):
+    partitions = [FetchPartition(partition_max_bytes=1 << 20)]
+    request = FetchRequest(topics=[FetchTopic(topic=fresh_name(), partitions=partitions) for _ in range(4)])
+    for each in request.topics:
+        create_topic(broker, each.topic, 1)
+    first = broker.call(request, 12)
+    with mock.patch.object(_rows, "split", wraps=_rows.split) as split:
+        assert (broker.call(request, 12), split.call_count) == (first, 0)
 
 
 def test_a_denied_user_learns_nothing_from_the_reads_of_others(broker, topic):
