@@ -59,7 +59,7 @@ class ReadAhead:
         """
         successors: Successors = writes[0].request.responder.successors
         lasts = deque((each, terms) for each in filter(has_more, writes) if (terms := terms_of(each)))
-        while lasts:
+        while lasts and self.memory.available > 0:
             last, (kept_bytes, depth) = lasts.popleft()
             if (request := successors.peek(last.request, depth)) is None:
                 continue

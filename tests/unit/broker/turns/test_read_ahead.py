@@ -115,6 +115,15 @@ def test_without_memory_each_connection_is_still_served_one_write_at_a_time(brok
         assert appended(broker, client, topic) == total
 
 
+def test_without_memory_no_write_is_checked_twice(broker, topic, monkeypatch):
+    monkeypatch.setattr(broker.context.read_ahead, "memory", MemoryPool(1))
+    client = broker.client()
+    for _ in range(6):
+        produce(client, topic)
+    with mock.patch.object(produce_groups, "admit", wraps=produce_groups.admit) as admit:
+        assert (appended(broker, client, topic), admit.call_count) == (6, 6)
+
+
 @pytest.mark.parametrize("quota", ["producer_byte_rate", "request_percentage"])
 def test_only_a_client_with_a_quota_is_not_read_ahead(broker, topic, quota):
     broker.context.quotas.on_client(quota, {quota: "1e9"})
