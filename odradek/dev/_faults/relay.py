@@ -35,6 +35,9 @@ def _serve_again(copy: Request, original: Request) -> None:
 class Relay:
     """The responder of a request's copy. It answers the original with the copy's response."""
 
+    successors = None
+    """A copy joins no group."""
+
     def __init__(self, request: Request) -> None:
         self.request = request
         self.head = bytes(request.frame[: request.body_offset])
