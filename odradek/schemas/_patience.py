@@ -14,5 +14,8 @@ class Patience:
         """Wrap one attempt. `name` describes the registry without its credentials."""
         return contextlib.nullcontext()
 
+    def before_retry(self) -> None:
+        """Raise an exception if the response is no longer needed."""
+
     def responded(self, name: str) -> None:
         """Note a response that only a registry gives."""

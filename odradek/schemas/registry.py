@@ -186,6 +186,7 @@ class HttpRegistry:
             if attempt + 1 >= _TRIES and (is_untrusted or clock.monotonic_ms() >= deadline):
                 break
             pause(clock, _BACKOFF_MS << min(attempt, _TRIES - 1))
+            self.patience.before_retry()
         raise RegistryError(f"the request for {path} to {name} failed: {failures[-1]}")
 
     def _attempt(self, name: str, ask: Callable[[], _T]) -> _T:

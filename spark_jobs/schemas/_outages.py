@@ -10,6 +10,7 @@ from typing import Any
 from odradek.network.client._long_waits import LongWaits
 from odradek.schemas._patience import Patience
 from odradek.schemas.registry import HttpRegistry, Registry, open_registry
+from odradek.spark_jobs._pyspark.interrupts import raise_if_stopped
 from odradek.spark_jobs._settings.contact import Contact
 from odradek.timer.clock import SystemClock
 
@@ -33,6 +34,9 @@ class _OnceReached(Patience):
 
     def attempt(self, name: str) -> AbstractContextManager[None]:
         return _waits.on(name)
+
+    def before_retry(self) -> None:
+        raise_if_stopped()
 
     def responded(self, name: str) -> None:
         _waits.responded(name)

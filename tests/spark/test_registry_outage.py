@@ -3,6 +3,7 @@
 import contextlib
 import os
 import sys
+import threading
 import time
 
 import pyarrow as pa
@@ -71,3 +72,26 @@ def test_streams_outlive_a_restart(spark, tmp_path):
         for query in (in_tasks, on_driver):
             query.processAllAvailable()
     assert list(found.values()) == [[1, 2, 3]] * 2
+
+
+@pytest.mark.timeout(300)
+def test_a_query_stops_while_the_driver_waits(spark, tmp_path):
+    with Cluster() as cluster, running_registry(cluster.bootstrap_servers, tmp_path) as registry:
+        registry.register("t-value", avro("R", "n"))
+        is_away = threading.Event()
+
+        def decode(batch, _):
+            from_schema_registry(batch, registry.url, subject="t-value")
+            registry.kill()
+            is_away.set()
+            from_schema_registry(batch, registry.url, subject="t-value", outage_timeout_ms=30_000)
+
+        records = spark.readStream.format("rate").load().selectExpr("binary(string(value)) AS value")
+        query = records.writeStream.foreachBatch(decode).start()
+        try:
+            assert is_away.wait(120)
+            time.sleep(3)
+            assert query.isActive
+        finally:
+            query.stop()
+    assert query.exception() is None  # a wait that reaches its limit fails the query

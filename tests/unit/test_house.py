@@ -93,6 +93,7 @@ PRIVATE = {
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
     "spark_jobs/_pyspark/update_mode.py: writer._jwrite",  # nor to a stream's output mode
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
+    "spark_jobs/_pyspark/interrupts.py: context._jvm",  # nor to the interrupt of a query's thread
     # Nor can it activate the session of a writer in another thread.
     *(f"spark_jobs/_pyspark/threads.py: {name}" for name in ("writer._spark", "spark._jvm", "spark._jsparkSession")),
     # Nor can it choose the interpreter of one function.
