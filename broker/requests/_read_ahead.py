@@ -53,7 +53,7 @@ class ReadAhead:
     ) -> None:
         """Start and add the writes that have arrived behind these. The caller appends all in this turn, and in order.
 
-        `check` makes a write of the request behind another, without an effect. `terms_of` returns None for a write that
+        `check` makes a write of the request behind another, and stores nothing. `terms_of` returns None for a write that
         anything could keep from that append. Such a write, or one whose check raises, is left for a later turn.
         The connections take turns, so that they share the bounds.
         """
