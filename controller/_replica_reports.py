@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from dataclasses import replace
 
+from odradek.controller._handovers import take_handovers
 from odradek.controller._restores import void_reported
 from odradek.controller._stalls import take_stalls
 from odradek.controller.core import ControllerCore
@@ -29,6 +30,7 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
     )
     stalled = [TopicPartition(each.topic, each.partition) for each in reports.stalled]
     _remove_from_isr(core, [PartitionReplica(each, broker) for each in take_stalls(core, broker, stalled)])
+    take_handovers(core, broker, reports.handovers)
     changed: list[TopicPartition] = []
     outdated: list[TopicPartition] = []
     leaving: list[PartitionReplica] = []

@@ -11,6 +11,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import Final
 
+from odradek.controller.context import ControllerContext
 from odradek.controller.core import ControllerCore
 from odradek.controller.leader_election_rules import Election
 from odradek.controller.partition_state_machine import _one_by_one
@@ -22,6 +23,13 @@ logger = logging.getLogger("controller.broker_changes")
 
 _VALID_MS: Final = 5_000
 """No report says that a stall has ended."""
+
+
+def succeeded(context: ControllerContext, partition: TopicPartition, state: PartitionState, successor: int) -> Election:
+    """The leader leaves the ISR, and follows its successor."""
+    isr = tuple(each for each in state.isr if each != state.leader)
+    elected = replace(state, leader=successor, isr=isr, leader_epoch=state.leader_epoch + 1)
+    return Election(elected, tuple(sorted(context.online_replicas(partition, or_shutting_down=True))))
 
 
 def take_stalls(core: ControllerCore, broker: int, stalled: Collection[TopicPartition]) -> list[TopicPartition]:
@@ -44,9 +52,7 @@ def take_stalls(core: ControllerCore, broker: int, stalled: Collection[TopicPart
     def hand_over(partition: TopicPartition, state: PartitionState) -> Election:
         if state.leader != broker or not (successors := responsive(partition, state)):
             return Election(None)
-        isr = tuple(each for each in state.isr if each != broker)
-        elected = replace(state, leader=successors[0], isr=isr, leader_epoch=state.leader_epoch + 1)
-        return Election(elected, tuple(sorted(context.online_replicas(partition, or_shutting_down=True))))
+        return succeeded(context, partition, state, successors[0])
 
     led: list[TopicPartition] = []
     followed: list[TopicPartition] = []

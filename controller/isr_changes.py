@@ -13,7 +13,7 @@ from odradek.controller.state_writes import write_states
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.payloads import RECOVERED, RECOVERING, PartitionState
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Guidance, Reports, carried, tags_of
+from odradek.network.protocol._replica_tags import MARK, Guidance, Reports, carried, tags_of
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition import (
     AlterPartitionRequest,
@@ -73,7 +73,8 @@ class IsrChanges:
         top_level = self._check_sender(request)
         if top_level is not ErrorCode.NONE:
             return AlterPartitionResponse(error_code=top_level)
-        take_reports(self._core, self._reassignment, request.broker_id, carried(request, Reports))
+        reports = carried(request, Reports)
+        take_reports(self._core, self._reassignment, request.broker_id, reports)
         wishes = list(self._wishes(request, version))
         checked = [self._check(wish, version) for wish in wishes]
         writes = {
@@ -91,7 +92,10 @@ class IsrChanges:
         if known := [wish.partition for wish in wishes if wish.partition is not None]:
             self._core.send_update_metadata(known)
         outcomes = [answers[wish.partition] if it is None else it for wish, it in zip(wishes, checked, strict=True)]
-        return _response(wishes, outcomes)
+        response = _response(wishes, outcomes)
+        if reports is not None and reports.handovers:
+            response.unknown_tags = MARK
+        return response
 
     def _successor(self, partition: TopicPartition, wanted: PartitionState) -> PartitionState:
         context = self._core.context

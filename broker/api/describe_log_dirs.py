@@ -10,9 +10,7 @@ which none is here (KIP-1066).
 from __future__ import annotations
 
 import os
-import socket
 from contextlib import suppress
-from functools import cache
 from typing import TYPE_CHECKING
 
 from odradek.broker.replication._health.reports import outside_replicas
@@ -21,8 +19,8 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.log._directory.life_note import boot_id
 from odradek.log._directory.log_dir import LogDir
+from odradek.log._directory.reserves import file_system_name
 from odradek.log.management._set_aside import remove_set_aside, set_aside_sizes
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import damage_of
@@ -73,6 +71,9 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
             if call.request.include_file_systems:
                 result.file_system = _file_system(disks[path])
                 result.deleting_bytes = manager.log_manager.deleting_bytes(path)
+                space = disks.reserves.space(path)
+                result.reserved_bytes = space.reserve
+                result.resumes_at_bytes = space.resumes_at if disks[path].state.is_full else 0
         results.append(result)
     response = DescribeLogDirsResponse(results=results)
     if tiering is not None:
@@ -143,14 +144,8 @@ def _file_system(directory: LogDir) -> str:
     """A name that is the same for all log directories on this file system, of any broker; empty if it is unknown."""
     with suppress(OSError):
         if (device := directory.device()) is not None:
-            return f"{_kernel()}/{device}"
+            return file_system_name(device)
     return ""
-
-
-@cache
-def _kernel() -> str:
-    """Containers on one host have different host names, but share the boot id and the device numbers."""
-    return boot_id() or socket.gethostname()
 
 
 def _failed(path: str, code: ErrorCode) -> DescribeLogDirsResult:

@@ -1,7 +1,8 @@
 """OffsetForLeaderEpoch (key 23, versions 0-4): where a leader epoch ends in this leader's log.
 
 Followers use it to find where to truncate, consumers to detect that records they read were lost. Leader only. No such
-epoch is not an error: the answer then is epoch -1, offset -1.
+epoch is not an error: the answer then is epoch -1, offset -1. In Odradek's tagged field, a follower can also report
+that its disk is full.
 
 Versions: 1 the epoch whose end is told; 2 the current leader epoch, which fences, and throttle time (KIP-320); 3 the
 replica's id: consumers may ask; 4 flexible.
@@ -14,7 +15,7 @@ from odradek.broker.replication._repair.compaction import summary_of
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import is_tagged, tags_of
+from odradek.network.protocol._replica_tags import DiskNotice, carried, is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.offset_for_leader_epoch import (
@@ -45,6 +46,10 @@ def handle(call: Call[OffsetForLeaderEpochRequest]) -> OffsetForLeaderEpochRespo
     everything = authorizer.authorize(
         connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False
     )
+    full_disks = call.broker.replica_manager.full_disks
+    if everything and full_disks and not call.request.topics and (notice := carried(call.request, DiskNotice)):
+        duties = full_disks.take_notice(call.request.replica_id, notice)
+        return OffsetForLeaderEpochResponse(unknown_tags=tags_of(duties))
     topics = []
     for topic in call.request.topics:
         allowed = everything or authorizer.authorize(connection, Operation.DESCRIBE, ResourceType.TOPIC, topic.topic)

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.replication._health.backlog import Backlog
+from odradek.broker.replication._health.full_disks import FullDisks
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._leader.missed_starts import MissedStarts
 from odradek.broker.replication._leader.replica_selector import make_selector
@@ -116,7 +118,7 @@ def make_replica_manager(
         missed_starts=MissedStarts(zk, ThreadExecutor("missed-starts", workers=workers)),
     )
     _connect_replicas(manager, peers, workers)
-    manager.reporter = reporter
+    _connect_controller(manager, reporter, scheduler)
     manager.fetchers._directory_number = partial(_directory_number, log_manager)
     return manager
 
@@ -147,6 +149,20 @@ def _connect_replicas(manager: ReplicaManager, peers: Peers, workers: Workers) -
     manager.peers, manager.repairs = peers, repairs
     env.removable_below = partial(removable_below, manager.partitions, peers)
     env.damage_listeners.append(lambda tp: repairs.look_at([tp]))
+
+
+def _connect_controller(manager: ReplicaManager, reporter: Reporter, scheduler: Scheduler) -> None:
+    manager.reporter = reporter
+    backlog = Backlog(manager.partitions, manager.metadata_cache, manager.clock)
+    manager.full_disks = FullDisks(
+        manager.partitions,
+        manager.appender,
+        backlog,
+        reporter,
+        scheduler,
+        manager.clock,
+        lambda: manager.controller_epoch,
+    )
 
 
 def _connect(

@@ -284,6 +284,7 @@ _KEYS = (
     ConfigKey("odradek.max.in.flight.writes.per.connection", INT, "64", MEDIUM, rule=between(1, 1024), internal=True),
     ConfigKey("odradek.request.hold.max.ms", INT, "1000", LOW, rule=between(0, 10_000), internal=True),
     ConfigKey("odradek.sasl.login.timeout.ms", INT, "-1", MEDIUM, rule=at_least(-1), internal=True),
+    ConfigKey("odradek.disk.reserve.bytes", LONG, "-1", MEDIUM, rule=at_least(-1), internal=True),
     ConfigKey("odradek.disk.stall.timeout.ms", INT, "20000", MEDIUM, rule=at_least(-1), internal=True),
     ConfigKey("odradek.stuck.thread.timeout.ms", INT, "60000", LOW, rule=at_least(3000), internal=True),
     ConfigKey("offsets.commit.required.acks", SHORT, "-1", HIGH),

@@ -42,6 +42,14 @@ def refusal_of(topic: str | None, required_acks: int, internal_topics_allowed: b
     return None
 
 
+class DiskFullError(ApiError):
+    """Old clients retry this code too."""
+
+    def __init__(self, broker: int, directory: str, state: str = "full") -> None:
+        message = f"The disk of log directory {directory} on broker {broker} is {state}"
+        super().__init__(ErrorCode.NOT_ENOUGH_REPLICAS, message)
+
+
 class _Write(NamedTuple):
     """Records for several partitions, whose results go to one callback. See `ReplicaManager.append_records`."""
 
@@ -59,6 +67,8 @@ class LeaderAppender:
     ) -> None:
         self._partitions = partitions
         self.availability = partitions.availability
+        self.guard: Callable[[Partition, Run], bool] | None = None
+        """It makes the appends while a replica's disk is nearly full. Lock-free: each append reads it once."""
         self._delayed = delayed
         self._metrics = metrics
         self._action_queue = action_queue
@@ -142,7 +152,7 @@ class LeaderAppender:
             partition = partition or self._partitions.get_or_raise(tp)
             if self.availability.disks.is_blocking:
                 self.availability.require(tp, run.origin)
-            moved = partition._append_run(run)
+            moved = partition._append_run(run) if (guard := self.guard) is None else guard(partition, run)
             is_replicated = moved and partition.has_enough_replicas(run.end_offset) == _REPLICATED
         except Exception as error:
             run.fail(error)
@@ -222,8 +232,10 @@ class LeaderAppender:
 def _as_result(outcome: LogAppendInfo | Exception, log_start_offset: int) -> PartitionAppendResult:
     if isinstance(outcome, Exception):
         code, message = error_of(outcome)
+        if isinstance(outcome, DiskFullError):
+            return PartitionAppendResult(code, error_message=message)
         record_errors: Sequence[Any] = getattr(outcome, "record_errors", ())
-        if not record_errors:  # a message goes to the producer only if it says what is wrong with its records
+        if not record_errors:  # another message goes to the producer only if it says what is wrong with its records
             return PartitionAppendResult(code, -1, -1, -1, log_start_offset if code in _PRODUCER_STATE else -1)
         return PartitionAppendResult(code, -1, -1, -1, log_start_offset, record_errors, message)
     result = PartitionAppendResult(

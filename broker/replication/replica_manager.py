@@ -12,6 +12,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._availability import is_free, when_free
 from odradek.broker.replication._health.doubts import Doubts
+from odradek.broker.replication._health.full_disks import FullDisks
 from odradek.broker.replication._health.partition_metrics import COUNTS, PartitionMetrics, counts
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._health.stalls import hosted_in
@@ -127,7 +128,8 @@ class ReplicaManager:
         self._checkpointing = False
         self._checkpoints_due: set[str] = set()  # lock-free: single operations, and a checkpoint may be repeated
         self.reporter: Reporter | None = None
-        """Set where there is a channel to the controller."""
+        self.full_disks: FullDisks | None = None
+        """Both are set where there is a channel to the controller."""
         self.log_dir_moves = LogDirMoves(config, partitions, log_manager, delayed.check_all, clock, metrics, workers)
         metrics.gauges_together("kafka.server", "ReplicaManager", COUNTS, partial(counts, partitions))
 

@@ -6,6 +6,7 @@
 | blocked | a slow call has stopped an event loop or a handler pool |
 | stalled | a client or a follower has waited the configured timeout for a call |
 | late | work that a caller has stopped waiting for, such as a change of role, is unfinished |
+| full | its free space has fallen below the reserve, and is not yet clearly above it: see `space.py` |
 | failed | the broker has not restarted since an I/O error |
 
 So slow background work and a slow read of old records change nothing for producers and other consumers.
@@ -43,6 +44,7 @@ class State(NamedTuple):
     """The number of partitions that the late work names, with repetitions."""
     has_failed: bool = False
     """This is the only record of the directory's failure."""
+    is_full: bool = False
 
 
 HEALTHY: Final = State()
@@ -59,6 +61,8 @@ class Use(Enum):
     BACKGROUND = auto()
     CHANGE = auto()
     """The broker creates, moves or deletes a replica, or changes its role."""
+    GROW = auto()
+    """The directory takes more records: from a producer, a leader or another directory."""
 
 
 class Admission(Enum):
@@ -109,6 +113,10 @@ def _change(state: State, _: bool) -> Admission:
     return WAIT if state.is_blocked or state.is_stalled or state.late_work else GO
 
 
+def _grow(state: State, _: bool) -> Admission:
+    return REFUSE if state.is_full else GO
+
+
 RULES: Final[dict[Use, Callable[[State, bool], Admission]]] = {
     Use.APPEND: _append,
     Use.READ: _read,
@@ -116,5 +124,6 @@ RULES: Final[dict[Use, Callable[[State, bool], Admission]]] = {
     Use.FOLLOW: _follow,
     Use.BACKGROUND: _background,
     Use.CHANGE: _change,
+    Use.GROW: _grow,
 }
 """Each rule takes the directory's state, and whether late work names the partition in question."""

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from odradek.log._directory.admission import CHECK_MS, HUNG_MS, SLOW_MS
 from odradek.log._directory.log_dir import Lane, LogDir, Surroundings
+from odradek.log._directory.reserves import Reserves
 from odradek.log._disk import AWAITED, CALLS, Block, path_of
 from odradek.timer._traced_lock import TracedLock, first_in_line
 from odradek.timer.executor import Work, run_logged
@@ -57,6 +58,7 @@ class DiskWatch(Surroundings):
         self.slow_checks = 0
         """How many checks have found a directory slow. Work that sees this change may have waited for a disk."""
         self.has_several = False
+        self.reserves = Reserves(self)
         self.directories: list[LogDir] = []
         """The directories that are watched."""
         self.crews: list[Callable[[Block | None], None]] = []
@@ -99,6 +101,7 @@ class DiskWatch(Surroundings):
 
     def shutdown(self) -> None:
         self._worker.stop()
+        self.reserves.shutdown()
         self.drain()
 
     @property

@@ -254,17 +254,18 @@ class LogCleaner:
             self.manager.done_cleaning(log, end)
 
     def _clean(self, number: int, target: LogToClean) -> tuple[int, CleanerStats]:
-        now = self._clock.wall_ms()
+        now, check_space = self._clock.wall_ms(), self.manager.loans.begin(target.log)
+        check_space()
         if self.config.own_process and target.total_bytes >= MIN_BYTES:
             process = self._processes.get(number)
             if process is None:
                 process = self._processes[number] = CleaningProcess(self.config.max_io_bytes_per_second)
             try:
-                return self._cleaner(process.run).clean(target, now)
+                return self._cleaner(process.run, check_space).clean(target, now)
             except CleaningProcessDiedError as error:
                 # Anew, from a new plan: some of its segments may be in place already.
                 logger.warning("%s: %s; cleaning the log in the broker process instead", target.topic_partition, error)
-        return self._cleaner(run_here).clean(target, now)
+        return self._cleaner(run_here, check_space).clean(target, now)
 
     def _end_process(self, number: int) -> None:
         """Memory of the process, and of its offset map, is for the time of its work."""
@@ -272,14 +273,18 @@ class LogCleaner:
         if process is not None:
             process.close()
 
-    def _cleaner(self, run: Run) -> Cleaner:
+    def _cleaner(self, run: Run, check_space: Callable[[], None]) -> Cleaner:
+        def progress(size: int) -> None:
+            check_space()
+            self._throttler(size)
+
         config = self.config
         return Cleaner(
             config.map_bytes_per_thread,
             config.io_buffer_load_factor,
             max(4096, config.io_buffer_size // max(1, config.threads) // 2),
             self._check,
-            self._throttler,
+            progress,
             self._on_step,
             run,
         )

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from itertools import islice
 
 from odradek.log._directory.admission import GO, REFUSE, Use
+from odradek.log.cleaner._loans import Loans
 from odradek.log.cleaner._positions import Positions
 from odradek.log.cleaner.cleanable import LogToClean, cleanable_offsets, is_candidate, log_to_clean
 from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
@@ -54,6 +55,7 @@ class CleanerManager:
     ) -> None:
         self._logs = logs
         self._clock = clock
+        self.loans = Loans(clock)
         self._failures = News(clock)
         self._on_io_error = on_io_error
         self._changed = threading.Condition()
@@ -256,7 +258,7 @@ class CleanerManager:
         positions = {path: self.positions(path) for path in sorted({log.parent_dir for log in logs})}
         candidates = []
         for log in logs:
-            if (log.topic_partition.topic, log.topic_id) not in skipped:
+            if (log.topic_partition.topic, log.topic_id) not in skipped and not self.loans.is_postponed(log):
                 target = self._grab(log, positions[log.parent_dir], now)
                 if target is not None:
                     self.done_cleaning(log, None)

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
 from itertools import chain, islice, pairwise
 
+from odradek.log._directory.space import Claim
 from odradek.log._disk import watched
 from odradek.log.cleaner.output import new_cleaned_segment, write_batch
 from odradek.log.cleaner.swap import replace_segments
@@ -198,6 +199,7 @@ class Splice:
 
     def _check_space(self, copied: Iterable[LogSegment], more: int = 0) -> None:
         space, needed = watched(os.statvfs, self._log.parent_dir), sum(each.size for each in copied) + more
+        needed += int(self._log.env.disks.reserves.space(self._log.parent_dir).reserve * Claim.REWRITE.value)
         if space.f_bavail * space.f_frsize < needed:  # a full disk would take the other partitions offline
             raise OSError(errno.ENOSPC, f"the repair needs {needed} bytes of free space", self._log.parent_dir)
 

@@ -433,9 +433,10 @@ class LogManager:
         return None if log is None else log.parent_dir
 
     def place(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, str]:
-        """Choose where those without a log get theirs, without touching a disk. Those that respond come first."""
+        """Choose where those without a log get theirs, without touching a disk. Slow and full ones come last."""
         counts = {path: self._table.count_in(path) for path in self.live_log_dirs}
         usable = [path for path in counts if self._dirs[path].admit(Use.CHANGE) is GO] or list(counts)
+        usable = [path for path in usable if self._dirs[path].admit(Use.GROW) is GO] or usable
         places = {}
         for tp in partitions if counts else ():
             if self.directory_of(tp) is None:

@@ -205,6 +205,8 @@ class LocalLog:
             active.checked.begin_writes(first_offset, active.size, self.env.clock.monotonic_ns())
         active.append(first_offset, last_offset, max_timestamp, offset_of_max_timestamp, records)
         self.end = tuple.__new__(LogOffsetMetadata, (last_offset + 1, active.base_offset, active.records.size))
+        if self.env.disks.reserves.is_tight:
+            self.env.disks.reserves.spend(self.parent_dir, len(records))
 
     def roll(self, expected_next_offset: int = 0) -> LogSegment:
         """Seal the active segment and start a new one at max(`expected_next_offset`, log end offset).

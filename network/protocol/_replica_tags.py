@@ -8,12 +8,15 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | its partitions                       | `Guidance`, unless that is the default                         |
 | LeaderAndIsr response                | `Reports`                                                      |
 | AlterPartition request               | `Reports`                                                      |
+| its response                         | empty, if it has `handovers`: the controller takes those       |
 | partitions of its response           | `Guidance`, unless that is the default                         |
 | partitions of UpdateMetadata         | `Standing`, if there is no leader or an eligible replica       |
 | Metadata request                     | empty: the client takes `Standing`                             |
 | partitions of its response           | `Standing`, as in UpdateMetadata                               |
 | OffsetForLeaderEpoch request         | empty: the broker takes `LogSummary`                           |
 | partitions of its response           | `LogSummary`, also from a follower                             |
+| the same request without topics      | `DiskNotice`                                                   |
+| its response                         | `Duties`                                                       |
 | DescribeLogDirs request              | empty: the client takes `HeldBack`                             |
 | its response                         | `HeldBack`                                                     |
 | DeleteRecords request without topics | `GiveUp`                                                       |
@@ -144,6 +147,15 @@ class EpochWish(Struct):
     wanted: int = int32()
 
 
+class Handover(Struct):
+    """From the leader in `leader_epoch`, whose disk is full. The `successors` have room, and all its records."""
+
+    topic: str = string()
+    partition: int = int32()
+    leader_epoch: int = int32()
+    successors: list[int] = array(int32)
+
+
 class Reports(Message, flexible=0):
     broker_epoch: int = int64()
     replicas: list[Report] = array(Report)
@@ -152,6 +164,45 @@ class Reports(Message, flexible=0):
     stalled: list[StalledReplica] = array(StalledReplica, tag=0)
     """Their disk does not respond. Each leaves its ISR if another member is online, which then leads."""
     epochs: list[EpochWish] = array(EpochWish, tag=1)
+    handovers: list[Handover] = array(Handover, tag=2)
+
+
+class FullReplica(Struct):
+    topic: str = string()
+    partition: int = int32()
+    leader_epoch: int = int32()
+    directory: str = string()
+    can_copy: bool = boolean(default=True)
+    """False if its next records do not fit even for `Duty.COPY`."""
+    can_catch_up: bool = boolean(default=True)
+
+
+class DiskNotice(Message, flexible=0):
+    """From a follower to its leader, at least every second while one of its disks is nearly full."""
+
+    replicas: list[FullReplica] = array(FullReplica)
+    tightest_directory: str = string()
+    """Of those that are nearly full but not full; empty if there is none."""
+    spare_bytes: int = int64()
+    """How much that directory can still copy."""
+    file_system: str = string()
+
+
+class Duty(IntEnum):
+    """What a leader needs of a follower whose disk is full."""
+
+    ASK_AGAIN = 0
+    """The broker does not lead the partition in that epoch."""
+    PAUSE = 1
+    CATCH_UP = 2
+    """Producers are refused, so the follower may be able to join the ISR again."""
+    COPY = 3
+    """The high watermark waits for the follower."""
+
+
+class Duties(Message, flexible=0):
+    duties: list[int] = array(int8)
+    """In the order of the replicas."""
 
 
 class Standing(Message, flexible=0):

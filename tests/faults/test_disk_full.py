@@ -1,4 +1,4 @@
-"""One of a broker's two disks is full: the right error, nothing lost, and the other disk goes on. Half a minute.
+"""One of a broker's two disks fills without a reserve: the right error, nothing lost, and the other disk goes on.
 
 The small disk is a tmpfs, mounted where the tests run as root; elsewhere the tests are skipped.
 """
@@ -37,6 +37,7 @@ from tests.support.disks import fill, small_file_system
 
 WAIT_MS = 60_000
 SETTINGS = {
+    "odradek.disk.reserve.bytes": "0",
     "zookeeper.session.timeout.ms": "6000",
     "log.index.size.max.bytes": "100000",
     "log.segment.bytes": "2000000",

@@ -30,6 +30,10 @@ def small_file_system(path: Path, size: str) -> Iterator[Path]:
 def fill(path: Path, leave: int = 0) -> Path:
     """A file that takes all space but about `leave` bytes."""
     ballast = path / "ballast"
+    if leave:  # the disk is never fuller than that, which would fail a broker's write
+        with ballast.open("ab") as file:
+            file.write(bytes(max(0, shutil.disk_usage(path).free - leave)))
+        return ballast
     fd = os.open(ballast, os.O_WRONLY | os.O_CREAT)
     try:
         while True:
@@ -37,8 +41,6 @@ def fill(path: Path, leave: int = 0) -> Path:
     except OSError as error:
         if error.errno != errno.ENOSPC:
             raise
-        if leave:
-            os.ftruncate(fd, max(0, os.fstat(fd).st_size - leave))
     finally:
         os.close(fd)
     return ballast

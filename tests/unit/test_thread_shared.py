@@ -24,6 +24,7 @@ import pytest
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.fetching.fetch_session import FetchSessionCache
 from odradek.broker.metrics import MetricsRegistry
+from odradek.broker.replication._availability import Availability
 from odradek.broker.replication._replica.machine import Replica
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
@@ -235,6 +236,7 @@ def test_fetcher_state() -> None:
     throttles = SimpleNamespace(follower=SimpleNamespace(is_exceeded=lambda: False))
     traffic: Any = SimpleNamespace(rests=lambda tp, state: False, throttles=throttles)
     version: Any = SimpleNamespace(truncates_on_fetch=True, uses_offset_for_leader_epoch=True)
+    here.availability = Availability(here.get)
     side = FollowerSide(here, traffic, version, lambda tp: None)
     fetcher = ReplicaFetcher("fetcher", leader, side, FailedPartitions(), CLOCK, 1000, 1 << 20)
     node: Any = SimpleNamespace(id=2)

@@ -88,6 +88,9 @@ KEYS: dict[str, str] = {
     "in Apache Kafka.",
     "odradek.initial.features": "Features that a new cluster starts with: kafka4, tiered-storage, both or none. Has "
     "no effect on an existing cluster; use `odradek features enable` there.",
+    "odradek.disk.reserve.bytes": "Free space that is kept on the file system of each log directory. Below it, "
+    "leadership moves to replicas with room, or producers get NOT_ENOUGH_REPLICAS. With -1 it is 5% of the file "
+    "system, within 16 and 256 MiB, but at most 10%. With 0 there is none, and a full disk goes offline.",
     "odradek.disk.stall.timeout.ms": "How long a client or follower may wait for a system call on a log directory "
     "before that counts as stalled: its partitions move to other in-sync replicas, and /health/ready fails. With -1 "
     "the directories are not watched, and one that hangs stops the broker's other work too.",

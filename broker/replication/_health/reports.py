@@ -27,15 +27,17 @@ from odradek.network.protocol._replica_tags import (
     Doubt,
     EpochStart,
     EpochWish,
+    Handover,
     OutsideReplica,
     Report,
     Reports,
     StalledReplica,
     TopicMinIsr,
+    is_tagged,
     tags_of,
 )
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest
+from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest, AlterPartitionResponse
 from odradek.timer.scheduler import Scheduler
 
 _EPOCHS = 8
@@ -131,6 +133,27 @@ class Reporter:
         self._repeated: dict[Partition, None] = {}
         self._stalled: list[TopicPartition] = []
         self._in_flight = self._will_repeat = False
+        self._is_handing_over = False  # lock-free: one request at a time sets this and the next
+        self._ignoring_epoch: int | None = None
+
+    def gets_handovers(self, controller_epoch: int) -> bool:
+        """False under a controller of Apache Kafka, and once that of an earlier release has ignored `hand_over`."""
+        return self.is_heard and controller_epoch != self._ignoring_epoch
+
+    def hand_over(self, handovers: list[Handover], controller_epoch: int) -> None:
+        """Does not block. One thread calls this, again and again, so it does nothing while a request is under way."""
+
+        def request(_: int) -> AlterPartitionRequest:
+            return self._carrying(Reports(broker_epoch=self._broker_epoch(), handovers=handovers))
+
+        def on_response(response: AlterPartitionResponse) -> None:
+            if not response.error_code:
+                self._ignoring_epoch = None if is_tagged(response) else controller_epoch
+            self._is_handing_over = False
+
+        if handovers and self.is_heard and not self._is_handing_over:
+            self._is_handing_over = True
+            self._channel.send(ApiKey.ALTER_PARTITION, request, on_response)
 
     def report(self, *partitions: Partition) -> None:
         """Does not block."""
@@ -163,6 +186,10 @@ class Reporter:
                 when_free(partition, partial(self.report, partition))
         reports = reports_of(epoch, free)
         reports.stalled = [StalledReplica(topic=topic, partition=number) for topic, number in stalled]
+        return self._carrying(reports)
+
+    def _carrying(self, reports: Reports) -> AlterPartitionRequest:
+        epoch = reports.broker_epoch
         return AlterPartitionRequest(broker_id=self._broker_id, broker_epoch=epoch, unknown_tags=tags_of(reports))
 
     def _on_response(self, sent: dict[Partition, None]) -> None:

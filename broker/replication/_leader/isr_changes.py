@@ -71,7 +71,7 @@ def update_follower(
 def _may_join(partition: Partition, replica: RemoteReplica) -> bool:
     """It is alive, and has all that is committed and all from before this leader epoch."""
     log = partition.leader_log()
-    if log is None or partition.leader_epoch_start_offset is None:
+    if log is None or partition.leader_epoch_start_offset is None or replica.is_paused:
         return False
     if replica.log_end_offset < max(log.high_watermark, partition.leader_epoch_start_offset):
         return False

@@ -30,6 +30,7 @@ from odradek.broker.replication.follower._deletions import Deletions
 from odradek.broker.replication.follower._followed import LEVELS, AskedLeader, Followed, SupersededError
 from odradek.broker.replication.follower._histories import ReadBatch, needs_comparison
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
+from odradek.broker.replication.follower._room import Room
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import Wanted
@@ -127,6 +128,8 @@ class ReplicaFetcher:
         self._alignment = Alignment(followed, leader, truncation, side.read, Copies(side._read_all), side.version)
         self._deletions = Deletions(followed.unlocking(side.ask), truncation)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
+        self._reserves = side.partitions.availability.disks.reserves
+        self._room = Room(followed, leader, self._reserves, partition_max_bytes, self._worker.wake)
         self._failed = failed
         self._clock = clock
         self._backoff_ms = backoff_ms
@@ -233,6 +236,8 @@ class ReplicaFetcher:
             retries.begin_round(self._clock.monotonic_ms())
         if self._alignment.settle(self._wanted, self._clock.monotonic_ms()):
             self._worker.wake()
+        if self._reserves.is_tight:
+            self._room.begin_round(self._clock.monotonic_ms())
         limit_ms = max(0, retries.due[0] - self._clock.monotonic_ms()) if retries.due else None
         self._leader.wait_limit_ms = limit_ms
         fetched = self._fetch()
@@ -249,11 +254,14 @@ class ReplicaFetcher:
         partition = self._partitions.get(tp)
         if partition is None or (log := partition.log) is None or not may_fetch(partition, log):
             return None
+        max_bytes: int | None = self._partition_max_bytes
+        if self._reserves.is_tight and (max_bytes := self._room.max_bytes(log, state)) is None:
+            return None
         item = (
             state.topic_id,
             state.fetch_offset,
             log.log_start_offset,
-            self._partition_max_bytes,
+            max_bytes,
             state.current_leader_epoch,
             state.last_fetched_epoch if self._truncates_on_fetch else -1,
         )
@@ -350,6 +358,8 @@ class ReplicaFetcher:
             self._followed.mark_failed(tp)
             return
         records = answer.records
+        if self._reserves.is_tight and records and not self._room.takes(log, len(records)):  # type: ignore[arg-type]
+            records = None
         next_offset = state.fetch_offset
         epoch = state.last_fetched_epoch
         if records is not None and len(records):  # type: ignore[arg-type]

@@ -14,6 +14,7 @@ from odradek.broker.replication.results import EpochEndOffset, FetchPartitionDat
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client._peer_connection import Openings
 from odradek.network.client.connection import Connection, CorrelationIds, SocketWrapper
+from odradek.network.protocol._replica_tags import DiskNotice, Duties, carried, tags_of
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.messages.list_offsets import (
@@ -27,6 +28,8 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderTopic,
 )
 from odradek.timer.clock import Clock
+
+_FIRST_WITH_TAGS = 4
 
 
 class LeaderEndpoint(Protocol):
@@ -54,6 +57,10 @@ class LeaderEndpoint(Protocol):
     ) -> dict[TopicPartition, EpochEndOffset | ErrorCode]:
         """`asked` is (current leader epoch, epoch whose end is wanted)."""
         ...
+
+    def send_notice(self, notice: DiskNotice) -> Duties | None:
+        """Returns None if the leader takes no such notice."""
+        return None
 
     def close(self) -> None:
         """Wakes a blocked call, which then fails."""
@@ -186,6 +193,12 @@ class RemoteLeader:
                 else:
                     results[tp] = EpochEndOffset(partition.leader_epoch, partition.end_offset)
         return results
+
+    def send_notice(self, notice: DiskNotice) -> Duties | None:
+        if (version := self._version.offset_for_leader_epoch_request_version) < _FIRST_WITH_TAGS:
+            return None
+        request = OffsetForLeaderEpochRequest(replica_id=self._broker_id, unknown_tags=tags_of(notice))
+        return carried(self._call(request, version), Duties)
 
     def close(self) -> None:
         self._closed = True

@@ -40,6 +40,11 @@ class RemoteReplica:
     last_caught_up_ms: int = 0
     broker_epoch: int = -1
     rest: Rest | None = None
+    full_directory: str = ""
+    """Its log directory, if it has reported at `full_at_ms` that the disk is full."""
+    full_at_ms: int = 0
+    is_paused: bool = False
+    """It is full and need not copy, so it belongs in no ISR and holds no high watermark back."""
 
     @property
     def caught_up_ms(self) -> int:
@@ -99,4 +104,6 @@ class RemoteReplica:
             self.last_fetch_ms = now_ms if in_isr else 0
 
     def is_caught_up(self, leader_end_offset: int, now_ms: int, max_lag_ms: int) -> bool:
+        if self.is_paused:
+            return False
         return self.log_end_offset == leader_end_offset or now_ms - self.caught_up_ms <= max_lag_ms

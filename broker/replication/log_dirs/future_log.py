@@ -11,9 +11,11 @@ import logging
 from enum import Enum
 from typing import NamedTuple
 
+from odradek.broker.replication._availability import admit
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
+from odradek.log._directory.admission import GO, Use
 from odradek.log.errors import CorruptRecordError, OffsetMovedError, OffsetOutOfRangeError
 from odradek.log.management._set_aside import copy_set_aside, has_same_set_aside
 from odradek.log.management.manager import LogManager
@@ -105,6 +107,17 @@ def copy_slice(partition: Partition, max_bytes: int) -> Slice:
     if caught_up and (size := copy_set_aside(current, future, max_bytes)) is not None:
         return Slice(Progress.COPIED, len(data) + size)
     return Slice(Progress.CAUGHT_UP if caught_up else Progress.COPIED, len(data))
+
+
+def _waits_for_room(partition: Partition) -> bool:
+    """Whether the future log's disk is full. It then only follows the current log's deletions."""
+    if (future := partition.future_log) is None or admit(Use.GROW, future) is GO:
+        return False
+    with partition.lock:
+        if (current := partition.log) is not None and partition.future_log is future and current.gap_offset is None:
+            _align(partition, current, future)
+            _follow_offsets(current, future)
+    return True
 
 
 def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> bool:

@@ -16,7 +16,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication._throttling.throttle import ReplicationQuota
 from odradek.broker.replication.follower.fetcher_manager import fetcher_index
 from odradek.broker.replication.log_dirs import future_log
-from odradek.broker.replication.log_dirs.future_log import Progress
+from odradek.broker.replication.log_dirs.future_log import Progress, _waits_for_room
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.log._directory.admission import GO, Use
@@ -65,7 +65,7 @@ class LogDirMover:
         self._backoff_ms = backoff_ms
         self._lock = threading.Lock()
         self._partitions: set[TopicPartition] = set()
-        self._stalled: set[TopicPartition] = set()  # at damage, or at a gap that a leader or a record ends; for `step`
+        self._stalled: set[TopicPartition] = set()  # at damage, a full disk, or a gap that has yet to end; for `step`
         self._worker = Worker(name, self.step, clock, backoff_ms=backoff_ms, workers=workers)
 
     # ---- life
@@ -131,6 +131,9 @@ class LogDirMover:
 
     def _copy(self, partition: Partition) -> bool:
         """Copy a slice; True if the move is over."""
+        if _waits_for_room(partition):
+            self._stalled.add(partition.topic_partition)
+            return False
         progress, size = future_log.copy_slice(partition, SLICE_BYTES)
         if size:
             self._quota.record(size)

@@ -54,6 +54,9 @@ class DescribeLogDirsResult(Struct):
     is_cordoned: bool = boolean("5+", ignorable=True)
     file_system: str = string("2+", ignorable=True, tag=10050)
     deleting_bytes: int = int64("2+", ignorable=True, tag=10051)
+    reserved_bytes: int = int64("2+", ignorable=True, tag=10060)
+    resumes_at_bytes: int = int64("2+", ignorable=True, tag=10061)
+    """The free space that a full directory needs; 0 unless it is full."""
 
 
 class DamagedRange(Struct):

@@ -49,6 +49,7 @@ CONFIG = {
     # Simulated threads and disks end where a real process begins.
     "odradek.log.cleaner.process": "false",
     "odradek.log.message.downconversion.process": "false",
+    "odradek.disk.reserve.bytes": "0",  # the real free space must not decide a run: see `full_disks.py`
     "log.cleaner.dedupe.buffer.size": "1048577",
     "log.cleaner.io.buffer.size": "4096",
     "log.cleaner.min.cleanable.ratio": "0.1",

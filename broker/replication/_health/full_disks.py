@@ -1,0 +1,242 @@
+"""What a leader does about full disks, its own and its followers'. It decides alone, since it knows the ISR.
+
+The *others* are the live members of the ISR that have room.
+
+| The others satisfy `min.insync.replicas` | A full leader | A full follower | Producers |
+|---|---|---|---|
+| yes | hands over to one of them | pauses and leaves the ISR | are refused until the handover |
+| no | stays | keeps copying what fits | are refused |
+
+A full follower says so before it fetches (`follower/_room.py`). So a follower that has fetched without a word has room,
+or is of another release. The coordinators' topics are exempt from all of this. `backlog.py` sees to it that what a
+follower must copy fits.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from odradek.broker.internal_topic_names import INTERNAL_TOPICS
+from odradek.broker.replication._availability import admit, is_free
+from odradek.broker.replication._health.backlog import NOTICE_MS, Backlog
+from odradek.broker.replication._health.reports import Reporter
+from odradek.broker.replication._leader.isr_changes import maybe_shrink_isr
+from odradek.broker.replication._leader_appender import DiskFullError, LeaderAppender
+from odradek.broker.replication.isr.remote_replica import RemoteReplica
+from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.partitions import Partitions
+from odradek.controller._quorum import spare
+from odradek.log._directory.admission import GO, Use
+from odradek.log._directory.space import Claim
+from odradek.log.partition._leader_appends import Run
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.validation import AppendOrigin
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import DiskNotice, Duties, Duty, FullReplica, Handover
+from odradek.network.protocol.errors import ApiError
+from odradek.timer.clock import Clock
+from odradek.timer.news import News
+from odradek.timer.scheduler import Scheduler
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+_REVIEW_MS: Final = 200
+_SETTLE_MS: Final = 600
+"""Within this time, the followers that share a leader's full disk have said so too."""
+
+
+class FullDisks:
+    """Thread-safe. It has no work, and no part in an append, while no disk is near its reserve."""
+
+    def __init__(
+        self,
+        partitions: Partitions,
+        appender: LeaderAppender,
+        backlog: Backlog,
+        reporter: Reporter,
+        scheduler: Scheduler,
+        clock: Clock,
+        controller_epoch: Callable[[], int],
+    ) -> None:
+        self._partitions = partitions
+        self._disks = partitions.availability.disks
+        self._appender = appender
+        self._backlog = backlog
+        self._reporter = reporter
+        self._scheduler = scheduler
+        self._clock = clock
+        self._controller_epoch = controller_epoch
+        self._refusals = News(clock)
+        self._lock = threading.Lock()
+        self._with_notices: dict[Partition, None] = {}
+        self._full_since_ms: dict[str, int] = {}
+
+    def engage(self) -> None:
+        """Guard the appends and review the partitions, until that is no longer needed."""
+        with self._lock:
+            was_engaged, self._appender.guard = self._appender.guard is not None, self._append
+        if not was_engaged:
+            self._scheduler.schedule_once("full-disks", self._review, _REVIEW_MS)
+
+    # ---- producers
+
+    def _append(self, partition: Partition, run: Run) -> bool:
+        """Append the batches of a run up to the one that reaches a limit, and refuse the others."""
+        log, batches = partition.leader_log(), run.batches
+        if log is None or run.origin is not AppendOrigin.CLIENT or log.topic_partition.topic in INTERNAL_TOPICS:
+            return partition._append_run(run)
+        taken, size, refusal = {}, 0, None
+        for sender, batch in batches.items():
+            if refusal := self._own_refusal(partition, log, size) or self._followers_refusal(partition, log, size):
+                if self._refusals.is_new(refusal.message):
+                    logger.warning("refusing producers: %s", refusal)
+                break
+            taken[sender] = batch
+            size += batch.sent_bytes
+        self._backlog.add(size)
+        if refusal is None:
+            return partition._append_run(run)
+        run.batches = taken
+        try:
+            return bool(taken) and partition._append_run(run)
+        finally:
+            run.batches = batches
+            run.aside |= {sender: refusal for sender in batches if sender not in taken}
+
+    def _own_refusal(self, partition: Partition, log: PartitionLog, earlier_bytes: int) -> DiskFullError | None:
+        path = log.parent_dir
+        if self._disks[path].admit(Use.GROW) is GO and self._disks.reserves.space(path).allows(
+            Claim.GROWTH, earlier_bytes
+        ):
+            return None
+        me = partition.environment.broker_id
+        can_hand_over = self._reporter.gets_handovers(self._controller_epoch())
+        if not can_hand_over and _suffice(partition, log, _others(partition, log) - {me}):
+            return None  # under this controller, only the disk's failure lets the others lead
+        return DiskFullError(me, path)
+
+    def _followers_refusal(self, partition: Partition, log: PartitionLog, earlier_bytes: int) -> DiskFullError | None:
+        overtaxed = self._backlog.overtaxed(earlier_bytes) if partition.remote_replicas else {}
+        if not (overtaxed or partition in self._with_notices):
+            return None
+        if not _suffice(partition, log, _others(partition, log).difference(overtaxed)):
+            for follower in _live_followers(partition):
+                broker = follower.broker_id
+                if directory := follower.full_directory:
+                    return DiskFullError(broker, directory)
+                if broker in overtaxed and broker in partition.isr_state.isr:
+                    return DiskFullError(broker, overtaxed[broker], "too full for more records than it has yet to copy")
+        return None
+
+    # ---- followers
+
+    def take_notice(self, broker: int, notice: DiskNotice) -> Duties:
+        """Tell a follower what each of its full replicas has to do."""
+        self._backlog.take_notice(broker, notice)
+        duties = Duties(duties=[self._take_notice(broker, each) for each in notice.replicas])
+        self.engage()
+        return duties
+
+    def _take_notice(self, broker: int, full: FullReplica) -> Duty:
+        with suppress(ApiError):
+            partition = self._partitions.admitted(TopicPartition(full.topic, full.partition))
+            with partition.lock:
+                log = partition.local_log(full.leader_epoch, require_leader=True)
+                follower = partition.follower(broker, full.leader_epoch)
+                follower.full_directory, follower.full_at_ms = full.directory, self._clock.wall_ms()
+                duty = _duty_of(partition, log, broker, full)
+                follower.is_paused = duty is Duty.PAUSE
+                with self._lock:
+                    self._with_notices[partition] = None
+            if duty is Duty.PAUSE:
+                maybe_shrink_isr(partition)
+                partition.recheck_high_watermark()
+            return duty
+        return Duty.ASK_AGAIN
+
+    def _review_notices(self, partition: Partition) -> None:
+        """A follower that keeps fetching without a notice has room again."""
+        with partition.lock:
+            log, now_ms = partition.leader_log(), self._clock.wall_ms()
+            for follower in partition.remote_replicas.values():
+                fetched_ms = follower.last_fetch_ms if follower.rest is None else follower.rest.fetched_ms
+                if log is None or not fetched_ms - NOTICE_MS <= follower.full_at_ms <= now_ms:
+                    follower.full_directory, follower.is_paused = "", False
+                elif follower.is_paused and follower.broker_id in partition.isr_state.isr:
+                    follower.is_paused = _can_spare(partition, log, follower.broker_id)
+            if not any(each.full_directory for each in partition.remote_replicas.values()):
+                with self._lock:
+                    del self._with_notices[partition]
+
+    # ---- this broker
+
+    def _review(self) -> None:
+        try:
+            for partition in filter(is_free, list(self._with_notices)):
+                self._review_notices(partition)
+            self._backlog.expire()
+            self._hand_over()
+        finally:
+            with self._lock:
+                if not (is_needed := self._disks.reserves.is_tight or bool(self._with_notices or self._backlog.shares)):
+                    self._appender.guard = None
+            if is_needed:
+                self._scheduler.schedule_once("full-disks", self._review, _REVIEW_MS)
+
+    def _hand_over(self) -> None:
+        now_ms = self._clock.monotonic_ms()
+        self._full_since_ms = {path: self._full_since_ms.get(path, now_ms) for path in self._disks.reserves.full()}
+        if paths := {path for path, since_ms in self._full_since_ms.items() if now_ms - since_ms >= _SETTLE_MS}:
+            handovers = (_handover(paths, each) for each in self._partitions.leaders())
+            self._reporter.hand_over(list(filter(None, handovers)), self._controller_epoch())
+
+
+def _live_followers(partition: Partition) -> list[RemoteReplica]:
+    """Lock-free: `list` copies a dictionary's values in one step."""
+    return [each for each in list(partition.remote_replicas.values()) if partition.environment.is_alive(each.broker_id)]
+
+
+def _others(partition: Partition, log: PartitionLog, *, from_offset: int = -1) -> set[int]:
+    """A follower counts if its log reaches `from_offset`. By default, so does one that has not fetched yet."""
+    isr = partition.isr_state.isr
+    members = (each for each in _live_followers(partition) if each.broker_id in isr and not each.full_directory)
+    followers = {each.broker_id for each in members if each.log_end_offset >= from_offset}
+    return {partition.environment.broker_id, *followers} if admit(Use.GROW, log) is GO else followers
+
+
+def _suffice(partition: Partition, log: PartitionLog, members: set[int]) -> bool:
+    min_isr, machines = log.config.min_insync_replicas, partition.replica.state.machines
+    return spare(members, min_isr, len(partition.assignment), machines) >= 0
+
+
+def _can_spare(partition: Partition, log: PartitionLog, broker: int) -> bool:
+    """Whether the partition can commit without this follower, although others may be full too."""
+    staying = {each.broker_id for each in _live_followers(partition) if not each.is_paused} - {broker}
+    return _suffice(partition, log, {partition.environment.broker_id, *staying.intersection(partition.isr_state.isr)})
+
+
+def _duty_of(partition: Partition, log: PartitionLog, broker: int, full: FullReplica) -> Duty:
+    """Until a new leader has heard from the other followers, a full one neither leaves the ISR nor joins it."""
+    is_member = broker in partition.isr_state.maximal
+    if _suffice(partition, log, _others(partition, log, from_offset=0 if is_member else -1)):
+        return Duty.PAUSE
+    if is_member:
+        return Duty.PAUSE if not full.can_copy and _can_spare(partition, log, broker) else Duty.COPY
+    if partition.is_under_min_isr:
+        return Duty.COPY if full.can_copy else Duty.PAUSE
+    return Duty.CATCH_UP if full.can_catch_up else Duty.PAUSE
+
+
+def _handover(paths: set[str], partition: Partition) -> Handover | None:
+    """A successor has the whole log, so that records with `acks=1` survive too."""
+    epoch, log, (topic, number) = partition.leader_epoch, partition.leader_log(), partition.topic_partition
+    if log is None or topic in INTERNAL_TOPICS or log.parent_dir not in paths:
+        return None
+    successors = _others(partition, log, from_offset=log.log_end_offset)
+    if partition.environment.broker_id in successors or not _suffice(partition, log, successors):
+        return None
+    return Handover(topic=topic, partition=number, leader_epoch=epoch, successors=sorted(successors))

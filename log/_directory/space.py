@@ -1,0 +1,62 @@
+"""The free space of a log directory's file system, and who may use how much of its reserve. Sizes are in bytes."""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import Final, NamedTuple
+
+AUTOMATIC: Final = -1
+_MIB: Final = 1 << 20
+_TIGHT_BYTES: Final = 1024 * _MIB
+
+
+class Claim(Enum):
+    """A kind of write, with the share of the reserve that it leaves. The coordinators and checkpoints may use all."""
+
+    GROWTH = 1.0
+    CATCH_UP = 0.75
+    """A follower copies although its partition can commit without it."""
+    REWRITE = 0.5
+    """Compaction or a repair writes segments that will replace others."""
+    COMMIT = 0.25
+    """A follower copies records that cannot be committed without it."""
+
+
+def reserve_of(total: int, configured: int) -> int:
+    """The automatic reserve is 5% of the file system, within 16 and 256 MiB, but at most 10%."""
+    if configured != AUTOMATIC:
+        return configured
+    return min(max(total // 20, 16 * _MIB), 256 * _MIB, total // 10)
+
+
+class Space(NamedTuple):
+    """A directory whose space is unknown has no reserve, and without a reserve nothing is refused."""
+
+    free: int = 0
+    reserve: int = 0
+
+    @property
+    def headroom(self) -> int:
+        return self.free - self.reserve
+
+    @property
+    def resumes_at(self) -> int:
+        """A full directory stays full until this much is free."""
+        return self.reserve + min(self.reserve // 2, _TIGHT_BYTES)
+
+    @property
+    def is_tight(self) -> bool:
+        """Whether writes could reach the reserve between two samples, and must therefore be counted."""
+        return self.reserve > 0 and self.headroom < _TIGHT_BYTES
+
+    def is_full(self, *, was_full: bool) -> bool:
+        return self.reserve > 0 and self.free < (self.resumes_at if was_full else self.reserve)
+
+    def spare(self, claim: Claim) -> int:
+        return self.free - int(self.reserve * claim.value)
+
+    def allows(self, claim: Claim, size: int = 0) -> bool:
+        return not self.reserve or size <= self.spare(claim)
+
+
+UNKNOWN: Final = Space()
