@@ -22,8 +22,10 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResult,
 )
 
-_RESERVE_SHARE = 0.1
-_MAX_RESERVE_BYTES = 5 * 10**9
+WARNING_PERCENT = 85
+"""The health check and the plans warn about a disk that is this full."""
+_MARGIN_SHARE = 0.1
+_MAX_MARGIN_BYTES = 5 * 10**9
 # A replica's reported size leaves out its indexes and its small files.
 _INDEX_SHARE = 0.01
 _SMALL_FILES_BYTES = 16 << 10
@@ -44,14 +46,21 @@ class FileSystem:
     """Moves in progress have yet to write this much."""
     deleting: int = 0
     """Deleted replicas still take this much."""
+    reserve: int = 0
+    """Its brokers copy nothing while less than this is free."""
 
     @property
-    def reserve(self) -> int:
-        return min(int(self.total * _RESERVE_SHARE), _MAX_RESERVE_BYTES)
+    def margin(self) -> int:
+        return min(int(self.total * _MARGIN_SHARE), _MAX_MARGIN_BYTES)
 
     @property
     def room(self) -> int:
-        return self.usable - self.promised - self.reserve
+        return self.room_after(0)
+
+    def room_after(self, freed: int) -> int:
+        """Moves leave the reserve, plus the margin or as much as they write, whichever is less."""
+        spare = self.usable + freed - self.reserve
+        return max(spare - self.margin, spare // 2) - self.promised
 
 
 @dataclass(eq=False)
@@ -98,10 +107,11 @@ class Space:
             return
         new = FileSystem(f"{result.log_dir} of broker {broker}", result.total_bytes, result.usable_bytes)
         alike = self._file_systems.setdefault(result.file_system or (host, new.total), [])
-        drift = math.inf if result.file_system else new.reserve / 4
+        drift = math.inf if result.file_system else new.margin / 4
         if (shared := next((each for each in alike if abs(each.usable - new.usable) <= drift), new)) is new:
             alike.append(new)
         shared.usable = min(shared.usable, new.usable)
+        shared.reserve = max(shared.reserve, result.reserved_bytes, result.resumes_at_bytes)
         shared.deleting += result.deleting_bytes
         self.knows_deletions &= bool(result.file_system)
         self.directories.setdefault(broker, []).append(Directory(result.log_dir, shared, replicas, futures))
@@ -127,12 +137,18 @@ class Space:
         room = max((each.file_system.room for each in self.directories.get(broker, ())), default=math.inf)
         return (room - _SMALL_FILES_BYTES) / (1 + _INDEX_SHARE)
 
-    def doubts(self, copies: Copies) -> list[str]:
-        """The warnings about what cannot be checked."""
+    def doubts(self, copies: Copies, chosen: Mapping[tuple[TopicPartition, int], str] | None = None) -> list[str]:
+        """The warnings about what cannot be checked, and about targets that will be nearly full."""
         brokers = {broker for each in copies.values() for broker in each} - self.directories.keys()
         unknown = [f"the free space of broker {each}" for each in sorted(brokers)]
         unknown += sorted({f"the size of topic {tp.topic}" for tp in copies if copies[tp] and tp not in self.sizes})
-        return [f"{each} is unknown, so the moves may not fit" for each in unknown]
+        found, taken = [f"{each} is unknown, so the moves may not fit" for each in unknown], Counter[FileSystem]()
+        for (tp, _), place in self.fit(copies, chosen=chosen).places.items():
+            taken[place.file_system] += self.needed(tp)
+        for disk, size in taken.items():
+            if (used := round(100 * (1 - (disk.usable - disk.promised - size) / disk.total))) >= WARNING_PERCENT:
+                found.append(f"the disk of {disk.name} will be {used} % full with the new replicas")
+        return found
 
     def fit(
         self,
@@ -195,25 +211,31 @@ def read_space(client: ClusterClient, running: Mapping[TopicPartition, Ongoing] 
 
 
 def endangered(client: ClusterClient, copies: Copies) -> dict[TopicPartition, tuple[int, FileSystem]]:
-    """The partitions that are being copied to a file system which has lost half of its reserve, with its broker."""
+    """The partitions that are being copied to a file system which has lost half of its margin, with its broker."""
     numbers: dict[str, list[int]] = {}
     for tp in copies:
         numbers.setdefault(tp.topic, []).append(tp.partition)
     topics = [DescribableLogDirTopic(topic=name, partitions=each) for name, each in numbers.items()]
     space = _ask(client, {broker for each in copies.values() for broker in each}, topics)
-    return {
-        tp: (broker, each.file_system)
+    targets = [
+        (tp, broker, each)
         for tp, brokers in copies.items()
         for broker in brokers
         for each in space.directories.get(broker, ())
-        if tp in each.replicas and each.file_system.usable < each.file_system.reserve / 2
-    }
+        if tp in each.replicas
+    ]
+    copied = Counter[FileSystem]()
+    for tp, _, each in targets:
+        copied[each.file_system] += each.replicas[tp]
+    short = {disk for disk, size in copied.items() if disk.usable < disk.reserve + min(disk.margin, size) / 2}
+    return {tp: (broker, each.file_system) for tp, broker, each in targets if each.file_system in short}
 
 
 def shortage(short: Mapping[TopicPartition, FileSystem]) -> str:
     """Names the partitions that do not fit, by file system."""
     return "; ".join(
-        f"the disk of {name} ({disk.usable / 1e6:,.1f} MB free, with a reserve of {disk.reserve / 1e6:,.1f} MB) has no "
+        f"the disk of {name} ({disk.usable / 1e6:,.1f} MB free, of which moves may take "
+        f"{max(0, disk.room) / 1e6:,.1f} MB) has no "
         f"room for {', '.join(str(tp) for tp in sorted(short) if short[tp].name == name)}"
         for name, disk in {each.name: each for each in short.values()}.items()
     )

@@ -17,6 +17,7 @@ from tests.support.polling import TIMEOUT_S, eventually
 
 MB = 1 << 20
 QUICK_DELETIONS = {"log.segment.delete.delay.ms": 8000, "log.initial.task.delay.ms": 0}
+SMALL_RESERVE = {"odradek.disk.reserve.bytes": MB // 4}
 
 
 @pytest.fixture
@@ -67,7 +68,7 @@ def test_three_machines_that_are_60_percent_full_rebalance_over_four_processes(s
 
 
 def test_what_cannot_fit_a_shared_disk_is_skipped_and_named(start, tmp_path):
-    servers, plan = start("a", "b", "b"), tmp_path / "plan"
+    servers, plan = start("a", "b", "b", settings=QUICK_DELETIONS | SMALL_RESERVE), tmp_path / "plan"
     write(servers, "0", [10, 10])
     fill(tmp_path / "b", leave=22 * MB)
 
@@ -109,7 +110,7 @@ def test_replicas_leave_a_full_disk_for_the_broker_and_the_directory_with_room(s
 
 def test_the_wait_for_deletions_has_a_bound(start, monkeypatch):
     monkeypatch.setattr("odradek.cli._replicas.mover.DELETIONS_MS", 7000)
-    servers = start("a", processes=2, settings={"log.segment.delete.delay.ms": 3_600_000})
+    servers = start("a", processes=2, settings={"log.segment.delete.delay.ms": 3_600_000} | SMALL_RESERVE)
     write(servers, "0", [7] * 4)
     done = run("brokers", "rebalance", "-b", servers)
     assert (done.code, "Space is short" in done.err, "1 partition and skipped 1" in done.err) == (1, True, True), done

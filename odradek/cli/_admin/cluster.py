@@ -18,6 +18,7 @@ from odradek.cli._connection.client import bootstrap_option, cluster
 from odradek.cli._terminal.option_types import Milliseconds
 from odradek.cli._terminal.output import document, output_option
 from odradek.cli._terminal.table import escaped, print_table
+from odradek.client._space import WARNING_PERCENT
 from odradek.client._waits import waits
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
@@ -173,7 +174,7 @@ def _print_description(facts: dict[str, object]) -> None:
 @bootstrap_option
 @click.option(
     "--disk-warning",
-    default=85,
+    default=WARNING_PERCENT,
     show_default=True,
     type=click.IntRange(1, 101),
     metavar="PERCENT",
@@ -337,6 +338,7 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
                 "used_percent": each.used,
                 "usable_bytes": each.usable_bytes,
                 "failed": each.error,
+                "full": each.is_full,
             }
             for each in picture.disks
         ],

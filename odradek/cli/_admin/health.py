@@ -7,6 +7,7 @@ replica (-2), which need not go to the leader.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum
@@ -87,6 +88,14 @@ class Disk:
     usable_bytes: int | None
     error: bool
     hangs: bool = False
+    resumes_at_bytes: int = 0
+    """The free space that it needs to take records again; 0 unless it has reached its reserve."""
+    largest_topics: tuple[tuple[str, int], ...] = ()
+    """The names and bytes, if it has reached its reserve."""
+
+    @property
+    def is_full(self) -> bool:
+        return self.resumes_at_bytes > 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,6 +316,8 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
             tell(Severity.CRITICAL, f"log directory {where} does not respond")
         elif disk.error:
             tell(Severity.CRITICAL, f"log directory {where} has failed")
+        elif disk.is_full and limits.disk_critical <= 100:
+            tell(Severity.CRITICAL, f"disk of {where} is full, {_remedies(disk)}")
         elif disk.used is not None and disk.used >= limits.disk_warning:
             severity = Severity.CRITICAL if disk.used >= limits.disk_critical else Severity.WARNING
             tell(severity, f"disk of {where} is {disk.used} % full")
@@ -317,6 +328,16 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         text = f"{skew} % of the partitions are not led by their preferred replica; run `odradek elect-leaders --all`"
         tell(Severity.WARNING, text)
     return sorted(found, key=lambda finding: -finding.severity)
+
+
+def _remedies(disk: Disk) -> str:
+    largest = ", ".join(f"{name} ({size / 1e6:,.1f} MB)" for name, size in disk.largest_topics) or "none"
+    return (
+        f"and takes no records from producers until {disk.resumes_at_bytes / 1e6:,.1f} MB are free "
+        f"({(disk.usable_bytes or 0) / 1e6:,.1f} MB now). Largest topics: {largest}. With the default settings, a "
+        "larger volume helps within seconds, deleting a topic in about a minute, and lowering retention.bytes or "
+        "retention.ms within six minutes"
+    )
 
 
 def _outside_by_remedy(picture: Picture) -> dict[str, list[str]]:
@@ -354,12 +375,17 @@ def _min_isr(client: ClusterClient, topics: list[str]) -> dict[str, int]:
 
 def _disks(client: ClusterClient, broker: int) -> list[Disk]:
     found = []
-    for result in directories_of(client, broker, {}):
+    results = directories_of(client, broker, {})
+    if any(each.resumes_at_bytes for each in results):
+        results = directories_of(client, broker)
+    for result in results:
+        sizes = Counter({topic.name: sum(each.partition_size for each in topic.partitions) for topic in result.topics})
+        full = result.resumes_at_bytes, tuple(sizes.most_common(_NAMED if result.resumes_at_bytes else 0))
         known = result.total_bytes > 0 and result.usable_bytes >= 0
         used = round(100 * (1 - result.usable_bytes / result.total_bytes)) if known else None
         usable = result.usable_bytes if known else None
         hangs = result.error_code == ErrorCode.REQUEST_TIMED_OUT
-        found.append(Disk(broker, result.log_dir, used, usable, bool(result.error_code), hangs))
+        found.append(Disk(broker, result.log_dir, used, usable, bool(result.error_code), hangs, *full))
     return found
 
 

@@ -69,7 +69,7 @@ def directories_of(
     asked = None
     if topics is not None:
         asked = [DescribableLogDirTopic(topic=name, partitions=each) for name, each in topics.items()]
-    response = client.call_broker(broker, DescribeLogDirsRequest(topics=asked), TIMEOUT_MS)
+    response = client.call_broker(broker, DescribeLogDirsRequest(topics=asked, include_file_systems=True), TIMEOUT_MS)
     check_code(response.error_code, None, f"log directories of broker {broker}")
     return sorted(response.results, key=lambda result: result.log_dir)
 

@@ -106,7 +106,7 @@ class Mover:
 
     def _wait(self, space: Space, copies: Copies) -> bool:
         """Pauses if delayed deletions may still make room for a move, and returns whether it did."""
-        would_fit = space.fit(copies, 1, lambda disk, _, more: more <= disk.room + disk.deleting).partitions
+        would_fit = space.fit(copies, 1, lambda disk, _, more: more <= disk.room_after(disk.deleting)).partitions
         if would_fit or (self.moved and not space.knows_deletions):
             self._patience_ms = min(self._waited_ms + _LAG_MS, DELETIONS_MS)
         if self._waited_ms >= self._patience_ms:

@@ -51,7 +51,7 @@ throttle_option = click.option(
     help="Limit each broker's replication traffic for the move, in bytes per second.",
 )
 ignore_space_option = click.option(
-    "--ignore-space", is_flag=True, help="Do not check the free space. A broker whose disks fill up halts."
+    "--ignore-space", is_flag=True, help="Do not check the free space. A full disk stops moves and producers."
 )
 preserve_option = click.option(
     "--preserve-throttles", is_flag=True, help="Do not remove the replication throttles from brokers and topics."
@@ -321,11 +321,11 @@ def warn_of_space(
         held = [it.path for it in space.directories.get(broker, ()) if tp in it.replicas or tp in it.futures]
         if broker in current[tp] and path not in held:
             copies[tp].append(broker)
-    for doubt in space.doubts(copies):
+    for doubt in space.doubts(copies, paths):
         warn(doubt)
     batch = space.fit(copies, chosen=paths)
     if batch.short:
-        warn(f"space is short if these moves run at once, and a full disk goes offline: {shortage(batch.short)}")
+        warn(f"space is short if these moves run at once, and a full disk stops them: {shortage(batch.short)}")
     elif loose := {tp for tp, _ in space.required_paths(batch).keys() - paths.keys()}:
         warn(f'a broker may choose a disk that lacks the space for {names(loose)}, unless the plan has "log_dirs"')
 

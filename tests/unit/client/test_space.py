@@ -45,3 +45,28 @@ def test_a_full_disk_of_apache_kafka_does_not_hide_another_of_its_size():
     space = space_of(("a", ""))
     space.add(1, "a", DescribeLogDirsResult(total_bytes=100 * GB, usable_bytes=GB))
     assert space.fit({A: [1], B: [0]}).partitions == [B]
+
+
+@pytest.mark.parametrize(
+    ("free", "size", "fits"),
+    [
+        (3.5, 0.00012, True),
+        (3.5, 1.5, True),
+        (3.5, 1.7, False),
+        (0.25, 0.00012, False),
+        (20, 14.5, True),
+        (20, 14.7, False),
+    ],
+)
+def test_a_move_leaves_the_reserve_and_the_smaller_of_the_margin_and_its_size(free, size, fits):
+    space = Space()
+    space.sizes = {A: int(size * GB)}
+    space.add(0, "a", DescribeLogDirsResult(total_bytes=350 * GB, usable_bytes=int(free * GB), reserved_bytes=GB // 4))
+    assert space.fit({A: [0]}).partitions == [A] * fits
+
+
+def test_a_target_that_will_be_nearly_full_gets_a_warning():
+    space = space_of("ax")
+    space.sizes[B] = GB
+    (warning,) = space.doubts({A: [0]})
+    assert ("of broker 0 will be 86 % full" in warning, space.doubts({B: [0]})) == (True, [])
