@@ -17,7 +17,7 @@ from odradek.broker.assembly.handlers import import_handlers
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.real import ahead, churn, hangs, shares
+from tests.simulation.real import ahead, churn, full_disks, hangs, shares
 from tests.simulation.real.absences import Absences
 from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
 from tests.simulation.real.brokers import Cluster, SimBroker, state_of_group
@@ -79,6 +79,8 @@ class Plan:
     """Whether disks hang: see `hangs.py`."""
     sends_ahead: bool = False
     """Whether the clients of `ahead.py` replace the other producers and the groups."""
+    has_full_disks: bool = False
+    """Whether disks reach their reserves: see `full_disks.py`."""
 
 
 ONE_BROKER = Plan(
@@ -127,6 +129,7 @@ class Outcome:
     hangs: Counter[str] = field(default_factory=Counter)
     ahead: Counter[str] = field(default_factory=Counter)
     """See `AheadScenario.counts`."""
+    full_disks: Counter[str] = field(default_factory=Counter)
 
 
 class Run:
@@ -147,6 +150,7 @@ class Run:
         self.losses: Losses | None = None
         self.hangs: hangs.Hangs | None = None
         self.ahead: ahead.AheadScenario | None = None
+        self.full_disks: full_disks.FullDisks | None = None
 
     def go(self) -> None:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
@@ -178,6 +182,10 @@ class Run:
         if self.plan.sends_ahead:
             self.ahead = ahead.AheadScenario(cluster, self.history)
             repertoire = self.ahead.repertoire
+        if self.plan.has_full_disks:
+            cluster.config = full_disks.CONFIG | cluster.config
+            self.full_disks = full_disks.FullDisks(cluster, self.history)
+            repertoire = self.full_disks.repertoire
         self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, repertoire)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
@@ -201,10 +209,14 @@ class Run:
         if self.ahead is not None:
             cluster.runtime.run_for(1_000)  # so that the coordinators have loaded
             self.faults.first(ahead.HANDOVER)
+        if self.full_disks is not None:
+            self.faults.first(full_disks.FILL)
         while cluster.runtime.now_ms() < end:
             self.faults.next()
         if self.hangs is not None:
             self.hangs.wait_over()
+        if self.full_disks is not None:
+            self.full_disks.wait_over()
         self._rest()
 
     def _start_clients(self) -> None:
@@ -453,4 +465,5 @@ def _run(seed: int, plan: Plan) -> Outcome:
         Counter() if one.churn is None else one.churn.counts, one.replays.counts,
         Counter() if one.losses is None else one.losses.counts, Counter() if one.hangs is None else one.hangs.counts,
         Counter() if one.ahead is None else one.ahead.counts,
+        Counter() if one.full_disks is None else one.full_disks.counts,
     )  # fmt: skip

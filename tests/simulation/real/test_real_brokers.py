@@ -71,6 +71,13 @@ def test_a_seed_that_reads_a_log_while_configs_are_applied_passes() -> None:
     assert "hung calls: " in simulate(881016, "--hangs")
 
 
+@pytest.mark.system
+@pytest.mark.long
+def test_brokers_go_on_while_their_disks_fill_and_empty() -> None:
+    summary = simulate(0, 6, "--full")
+    assert all(f"{each}: " in summary for each in ("full directories", "paused followers", "handovers")), summary
+
+
 def test_short_requests_run_inline_and_the_others_on_the_handler_pool() -> None:
     outcome = run(0, Plan(duration_ms=6_000, faults=frozenset()))
     assert outcome.problem is None

@@ -1,0 +1,102 @@
+"""Disks that reach their reserves and get room again, beside the other faults.
+
+Another program leaves a drawn amount of space, from which the broker's own files are then subtracted.
+"""
+
+import os
+from collections import Counter
+from pathlib import Path
+from types import SimpleNamespace
+from zlib import crc32
+
+from odradek.broker.internal_topic_names import INTERNAL_TOPICS
+from odradek.broker.replication._health.reports import Reporter
+from odradek.broker.replication.partition import Partition
+from odradek.log._directory import reserves
+from odradek.log.records.validation import AppendOrigin
+from tests.simulation.invariants import Invariant
+from tests.simulation.real.stories import STORIES, Repertoire
+from tests.simulation.real.substitutes import simulate_all_locks
+
+FILL = "fill"
+RESERVE = 100_000
+CONFIG = {"odradek.disk.reserve.bytes": str(RESERVE)}
+ROOMY = 2 << 30
+LEFT = (RESERVE + 3_000, RESERVE + 500, RESERVE - 1, RESERVE * 6 // 10, RESERVE // 5)
+
+
+def used(path):
+    return sum(each.stat().st_size for each in Path(path).glob("*/*.log*"))
+
+
+class FullDisks:
+    """Make it before the brokers start."""
+
+    def __init__(self, cluster, history):
+        self.counts = Counter()
+        self.repertoire = Repertoire(stories=(*STORIES, *[FILL] * 2 * len(STORIES)), own={FILL: self._fill})
+        self._cluster = cluster
+        self._history = history
+        self._capacities = {}
+        self._seen = set()
+        simulate_all_locks(cluster.patch)  # an append takes the lock of the directories' states
+        cluster.patch(reserves, "file_system_name", lambda _: "simulated")
+        cluster.patch(os, "statvfs", self._statvfs)
+        self._before(Partition, "_append_run", self._on_append)
+        self._before(Reporter, "hand_over", self._on_handovers)
+
+    def _before(self, owner, name, look):
+        method = getattr(owner, name)
+
+        def observed(*arguments):
+            look(*arguments)
+            return method(*arguments)
+
+        self._cluster.patch(owner, name, observed)
+
+    def _statvfs(self, path):
+        """The directories differ in size, so each counts as a file system."""
+        free = max(0, self._capacities[path] - used(path)) if path in self._capacities else ROOMY
+        return SimpleNamespace(f_frsize=1, f_bavail=free, f_blocks=ROOMY + crc32(self._cluster.shown(path).encode()))
+
+    def _fill(self, _, rng):
+        cluster, brokers = self._cluster, list(self._cluster.brokers.values())
+        duration_ms = rng.choice((800, 2_500, 4_000, 6_000))
+        for broker in rng.sample(brokers, min(len(brokers), rng.choice((1, 1, 1, 2, len(brokers))))):
+            for path in rng.sample(broker.log_dirs, rng.choice((1, 2, 2))):
+                left, until_ms = rng.choice(LEFT), duration_ms + rng.choice((0, 1_000))
+                if path not in self._capacities:
+                    cluster.note(f"{cluster.shown(path)} has {left} bytes left for {until_ms} ms")
+                    self._capacities[path] = used(path) + left
+                    cluster.runtime.after(until_ms, lambda path=path: self._empty(path))
+        return True
+
+    def _empty(self, path):
+        self._cluster.note(f"{self._cluster.shown(path)} has room")
+        del self._capacities[path]
+        for broker in self._cluster.brokers.values():
+            if broker.serving:
+                self.counts["full directories"] += path in broker.server.log_manager.env.disks.reserves.full()
+
+    def wait_over(self):
+        self._cluster.runtime.run(lambda: not self._capacities, 10_000)
+
+    def _on_append(self, partition, run):
+        if (log := partition.leader_log()) is None:
+            return
+        tp, paused = log.topic_partition, [id_ for id_, each in partition.remote_replicas.items() if each.is_paused]
+        for follower in paused:
+            self._count("paused followers", tp, partition.leader_epoch, follower)
+        if tp.topic in INTERNAL_TOPICS:
+            if paused:
+                self._history.broken(Invariant.RESERVE, f"the replicas {paused} of {tp} are paused")
+        elif run.origin is AppendOrigin.CLIENT and log.env.disks[log.parent_dir].state.is_full:
+            self._history.broken(Invariant.RESERVE, f"{tp} takes a producer's records on a full disk")
+
+    def _on_handovers(self, _, handovers, __):
+        for each in handovers:
+            self._count("handovers", each.topic, each.partition, each.leader_epoch)
+
+    def _count(self, what, *key):
+        self.counts[what] += (what, key) not in self._seen
+        self._seen.add((what, key))
