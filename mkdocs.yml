@@ -108,6 +108,7 @@ nav:
           - Upgrading: operations/upgrading.md
           - Replacing a broker or its data: operations/replacing-a-broker.md
           - Storage and recovery: operations/storage-recovery.md
+          - A disk is full: operations/full-disk.md
           - Adding and removing brokers: operations/growing-and-shrinking.md
           - Reassigning partitions: operations/moving-partitions.md
           - ZooKeeper outage or data loss: operations/lost-zookeeper.md

@@ -67,7 +67,7 @@ groups:
           severity: warning
         annotations:
           summary: "A disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
-          runbook_url: docs/operations/storage-recovery.md#a-disk-is-full
+          runbook_url: docs/operations/full-disk.md#make-room
       - alert: OdradekDiskFull
         expr: 1 - kafka_log_logmanager_usablebytes / kafka_log_logmanager_totalbytes >= 0.95
         for: 1m
@@ -75,7 +75,17 @@ groups:
           severity: critical
         annotations:
           summary: "A disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
-          runbook_url: docs/operations/storage-recovery.md#a-disk-is-full
+          runbook_url: docs/operations/full-disk.md#make-room
+      - alert: OdradekLogDirectoryFull
+        expr: kafka_log_logmanager_logdirectoryfull > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A disk of {{ $labels.instance }} has reached its reserve, and takes no records from producers"
+          description: >-
+            `odradek cluster health` names the largest topics. A larger volume helps within seconds, deleting a topic in
+            about a minute, and a lower retention within six minutes.
+          runbook_url: docs/operations/full-disk.md#make-room
       - alert: OdradekLogDirectoryOffline
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         labels:
@@ -138,15 +148,24 @@ groups:
       - alert: SchemaRegistryDown
         expr: up{job="odradek-registry"} == 0
         for: 2m
+        labels:
+          severity: critical
         annotations:
           summary: "The schema registry at {{ $labels.instance }} does not respond."
+          runbook_url: docs/registry/operations.md#alerts
       - alert: SchemaRegistryTopicUnhealthy
         expr: odradek_registry_topic_healthy == 0
         for: 1m
+        labels:
+          severity: critical
         annotations:
           summary: "The topic of {{ $labels.instance }} is lost, unreadable or not compacted. Read its log before a restart."
+          runbook_url: docs/registry/operations.md#alerts
       - alert: SchemaRegistryFailing
         expr: sum by (instance) (rate(odradek_registry_requests_total{status=~"5.."}[2m])) > 0
         for: 5m
+        labels:
+          severity: warning
         annotations:
           summary: "The schema registry at {{ $labels.instance }} keeps responding with server errors."
+          runbook_url: docs/registry/operations.md#alerts

@@ -11,6 +11,11 @@ import yaml
 from markdown.extensions.toc import slugify
 
 from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.network.protocol.messages.delete_records import (
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+)
 from tests.operations.hosts import run
 from tests.operations.test_monitoring import MONITORING, ask
 from tests.support import wire
@@ -25,8 +30,9 @@ GROUPS = {each["name"]: each["rules"] for each in yaml.safe_load((MONITORING / "
 USUAL = GROUPS["odradek-cluster"]
 
 
-@pytest.mark.parametrize("rule", [*USUAL, *GROUPS["odradek"]], ids=lambda rule: rule["alert"])
-def test_each_alert_has_a_runbook_and_is_in_the_manual(rule):
+@pytest.mark.parametrize("rule", [rule for rules in GROUPS.values() for rule in rules], ids=lambda rule: rule["alert"])
+def test_each_alert_has_a_severity_and_a_runbook_and_is_in_the_manual(rule):
+    assert rule["labels"]["severity"] in ("warning", "critical")
     page, anchor = rule["annotations"]["runbook_url"].split("#")
     assert anchor in [slugify(each, "-") for each in re.findall(r"^#+ (.*)", (ROOT / page).read_text(), re.MULTILINE)]
     assert f"`{rule['alert']}`" in (ROOT / "docs/monitoring/metrics.md").read_text()
@@ -66,6 +72,7 @@ def test_each_failure_fires_its_alerts(zookeeper, chroot, tmp_path):
         stack.callback(cluster.kill)
         cluster.start()
         topic = cluster.create_topic(assignment=[[0, 1]])
+        assert not wire.produce(first, topic, wire.batch([b"x"])).error_code
         stack.callback(start_prometheus(tmp_path, port, http).kill)
         eventually(lambda: len(ask(address, "count_over_time(kafka_log_logmanager_totalbytes[1m]) > 2")) == 3)
         expect()
@@ -77,11 +84,14 @@ def test_each_failure_fires_its_alerts(zookeeper, chroot, tmp_path):
 
         second.kill()
         expect("BrokerMissing", "PartitionsUnderReplicated", "PartitionsUnderMinIsr")
-        filler = fill(disks[0], leave=2 << 20)
+        fill(disks[0], leave=2_500_000)
         expect("BrokerMissing", "PartitionsUnderReplicated", "PartitionsUnderMinIsr", "DiskFilling")
-        filler.unlink()
+        fill(disks[0], leave=1_500_000)
+        expect("BrokerMissing", "PartitionsUnderReplicated", "PartitionsUnderMinIsr", "DiskFilling", "LogDirectoryFull")
+        assert wire.produce(first, topic, wire.batch([b"x"]), acks=1).error_code
         fill(disks[0])
-        assert wire.produce(first, topic, wire.batch([b"x" * 500_000]), acks=1).error_code
+        everything = DeleteRecordsPartition(offset=-1)  # the new start cannot be stored
+        wire.call(first, DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=topic, partitions=[everything])]), 2)
         expect("BrokerMissing", "DiskFilling", "DiskFull", "LogDirectoryOffline", "PartitionsOffline")
         first.kill()
         expect("BrokerMissing", "ControllerMissing")
