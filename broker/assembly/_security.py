@@ -22,6 +22,7 @@ def secure_listeners(
     """Builds TLS and SASL for the listeners. Every change of the broker's dynamic configs reloads them."""
     security = ListenerSecurity(context.config, make_sasl(context, scheduler, credentials))
     watch = CertificateWatch(security, context.clock, context.metrics)
+    security.on_tls = watch.check  # loading a key store can outlast the delay below
     scheduler.schedule("certificate-expiry", watch.check, CHECK_DELAY_MS, CHECK_MS)
     dynamic.on_every_change += [security.reload, context.peer_security.reload, watch.check]
     return security

@@ -11,6 +11,7 @@ import logging
 import os
 import socket
 import ssl
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from odradek.broker.config.keys import ConfigError
@@ -107,6 +108,8 @@ class ListenerSecurity:
         self._config = config
         self._sasl = sasl
         self.tls: dict[str, ListenerTls] = {}
+        self.on_tls: Callable[[], None] = lambda: None
+        """Called when a listener has loaded its certificate."""
         """By the name of the listener."""
 
     def transport(self, endpoint: Endpoint) -> TransportFactory:
@@ -120,6 +123,7 @@ class ListenerSecurity:
             )
         made = ListenerTls(self._config, endpoint.listener_name, endpoint.security_protocol)
         self.tls[endpoint.listener_name] = made
+        self.on_tls()
         return made
 
     def authenticator(self, endpoint: Endpoint) -> AuthenticatorFactory | None:
