@@ -29,6 +29,7 @@ RUN = {
     "docs/operations/installation.md": "tests/operations/test_installation.py::test_three_machines",
     "docs/operations/lost-zookeeper.md": GUIDE,
     "docs/operations/moving-partitions.md": GUIDE,
+    "docs/operations/full-disk.md": "tests/faults/test_disk_reserve.py::test_too_many_full_disks_stop_only_producers",
     "docs/operations/processes.md": "tests/cluster/test_processes.py::test_a_broker_grows_and_shrinks_as_the_page_says",
     "docs/operations/replacing-a-broker.md": GUIDE,
     "docs/operations/storage-recovery.md": GUIDE,  # and tests/cluster/test_repairs.py, tests/tiering/test_recoveries.py
