@@ -22,6 +22,7 @@ SHORT_FORMS = {
     "benchmarks.command_line": [ONE_ROUND],
     "benchmarks.crash": ["--targets odradek --roles leader"],
     "benchmarks.interpreters": [ONE_ROUND],
+    "benchmarks.lost_machine": ["--roles follower"],
     "benchmarks.ordinary": ["--quick --sides odradek --clients librdkafka"],
     "benchmarks.restarted_consumer": ["--quick --targets odradek"],
     "benchmarks.share_groups": [ONE_ROUND],
