@@ -13,13 +13,11 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from odradek.dev.processes import free_ports
 from odradek.network.client.cluster_client import ClusterClient
-from tests.site.test_site import commands_in
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import CLOCK, HOST
 from tests.support.commands import run
 from tests.support.container import Container
 from tests.support.machines import STEP, Machine
-from tests.support.paths import ROOT
 from tests.support.platforms import linux_only
 from tests.support.polling import TIMEOUT_S, eventually
 from tests.support.suspend import suspend
@@ -116,8 +114,8 @@ class Load:
         assert len(read) == len(set(read))
 
 
-def test_a_broker_grows_and_shrinks_as_the_page_says(make_machines):
-    serve, rebalance, drain = commands_in(ROOT / "docs" / "operations" / "processes.md")
+def test_a_broker_grows_and_shrinks(make_machines):
+    rebalance, drain = "odradek brokers rebalance --throttle 50000000", "odradek brokers decommission 1001"
     (machine,) = make_machines(1)
     servers = machine.address
     machine.start()
@@ -126,7 +124,7 @@ def test_a_broker_grows_and_shrinks_as_the_page_says(make_machines):
         load.advance()
     machine.stop()
 
-    machine.start(serve.partition("--processes ")[2])
+    machine.start(2)
     assert f"process 1 is broker 1001 on PLAINTEXT://{HOST}:{machine.ports[STEP]}" in machine.log
     healthy(servers, 2)
     assert leaders(servers) == {0}

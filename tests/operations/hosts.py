@@ -1,21 +1,32 @@
-"""Machines for the installation page: each has its own network, and its own overlay of this machine's files.
+"""Debian hosts under systemd-nspawn, with real systemd, SSH and ext4 disks, in a network that has no way out.
 
-Use them only within `tests.campaign.isolation`, with which their mounts and processes end. Bash runs the page's
-commands as they stand, except that `systemctl` and `scp` are imitated, and that `apt-get` only looks for the packages.
+To try the manual by hand, run this module as root with a new directory. It keeps blank hosts running until it is
+interrupted, and prints how to enter them.
 """
 
+import argparse
+import os
 import re
 import shlex
+import signal
+import stat
 import subprocess
-import threading
+import sys
+import tempfile
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 
-from odradek.dev.processes import ManagedProcess
-from tests.support import seccomp
+from tests.campaign import isolation
+from tests.operations import images
+from tests.operations.images import FILES, run
 from tests.support.paths import ROOT
+from tests.support.polling import eventually
+from tests.support.prerequisites import require, unavailable
 
-FILES = ROOT / "docs/operations/installation"
-CLONE = "/srv/clone"
-_PATH = "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin"
+CLONE = "/root/odradek"
+HUB = "10.0.0.1"
+NAMES = {f"10.0.0.{10 + number}": f"machine{number}.test" for number in range(5)}
+_HOSTS_FILE = "127.0.0.1 localhost\n" + "".join(f"{address} {name}\n" for address, name in NAMES.items())
 
 
 def settings_in(text):
@@ -25,107 +36,168 @@ def settings_in(text):
 UNIT = settings_in((FILES / "odradek@.service").read_text())
 
 
-def run(*command):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
-    assert done.returncode == 0, f"{command[-1]}\n{done.stdout}{done.stderr}"
-    return done.stdout
+def _descendant(pid, name):
+    """The pid of the topmost process of that name."""
+    with suppress(FileNotFoundError, ProcessLookupError):
+        if Path(f"/proc/{pid}/comm").read_text().strip() == name:
+            return pid
+        children = subprocess.run(["pgrep", "-P", str(pid)], capture_output=True, check=False).stdout.split()
+        return next(filter(None, (_descendant(int(each), name) for each in children)), None)
+    return None
 
 
-def mount(target, *arguments):
-    target.mkdir(parents=True, exist_ok=True)
-    run("mount", *arguments, target)
+class Site:
+    """The namespaces that hold the hosts' bridge, mounts and processes. Applications run here, at `HUB`."""
+
+    def __init__(self, directory, pid, cgroup, stack):
+        self.directory, self.cgroup, self.stack = directory, cgroup, stack
+        self.prefix = ["nsenter", f"--target={pid}", "--mount", "--net", "--pid", f"--wdns={ROOT}", "--"]
+        self.root = Path(f"/proc/{pid}/root")
+        (directory / "hosts").write_text(_HOSTS_FILE)
+        self.shell(f"""
+            mount --bind {directory}/hosts /etc/hosts
+            ip link add hub type bridge
+            ip link set hub address 02:00:00:00:01:00 up
+            ip address add {HUB}/24 dev hub""")
+
+    def shell(self, script):
+        return run(*self.prefix, "bash", "-ec", script)
 
 
-class Service:
-    """It runs a unit's command with the unit's user, filter of system calls and rules for restarts."""
-
-    def __init__(self, host, name):
-        template, at, instance = name.partition("@")
-        files = (host.root / each / f"systemd/system/{template}{at}.service" for each in ("etc", "usr/lib"))
-        self.unit = unit = settings_in(
-            next(each for each in files if each.exists()).read_text().replace("%i", instance)
-        )
-        user = unit.get("User", "root")
-        self._command = [*host.prefix, "setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups"]
-        self._command += ["env", "--chdir", unit.get("WorkingDirectory", "/")]
-        self._command += shlex.split(unit.get("Environment", ""))
-        if "SystemCallFilter" in unit:
-            calls = seccomp.calls_in("systemd-analyze", unit["SystemCallFilter"].split())
-            program = f"{CLONE}/tests/support/seccomp.py"
-            self._command += ["python3", "-I", program, "/", unit["SystemCallErrorNumber"], ",".join(calls)]
-        self._command += [word for word in shlex.split(unit["ExecStart"]) if not word.startswith("$")]
-        self.log = host.logs / f"{name}.log"
-        self._stopping = threading.Event()
-        self._launch()
-        self.manager = threading.Thread(target=self._manage, daemon=True)
-        self.manager.start()
-
-    def _launch(self):
-        self.process = ManagedProcess(self.log.stem, self._command, self.log)
-
-    def _manage(self):
-        final = {0, *map(int, self.unit.get("RestartPreventExitStatus", "").split())}
-        while not self._stopping.wait(0.05):
-            if self.process.is_running:
-                continue
-            if "RestartSec" not in self.unit or self.process.poll() in final:
-                return
-            if not self._stopping.wait(float(self.unit["RestartSec"])):
-                self._launch()
-
-    def stop(self):
-        self._stopping.set()
-        self.manager.join()
-        status = self.process.stop(int(self.unit.get("TimeoutStopSec", "90").removesuffix("s")))
-        assert status in (0, int(self.unit.get("SuccessExitStatus", 0))), self.process.log_tail()
+@contextmanager
+def running_site(directory):
+    require("debootstrap")
+    require("systemd-nspawn", "systemd-container")
+    # The namespaces end with `cat`, and so with this process at the latest.
+    command, reason = isolation.command(["cat"])
+    if command == ["cat"]:
+        unavailable(f"namespaces cannot be created: {reason}")
+    own = re.search(r"^0::(.*)", Path("/proc/self/cgroup").read_text(), re.MULTILINE)[1]
+    cgroup = tempfile.mkdtemp(prefix="odradek-", dir=run("findmnt", "-fno", "TARGET", "-t", "cgroup2").strip() + own)
+    with ExitStack() as stack:
+        stack.callback(run, "find", cgroup, "-type", "d", "-delete")
+        with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as holder:
+            yield Site(directory, eventually(lambda: _descendant(holder.pid, "cat")), Path(cgroup), stack)
 
 
 class Host:
-    def __init__(self, directory, network=(), image=None):
-        """With an `image`, it starts with the files of that host."""
-        self.logs, self.root, self.changes = directory, directory / "root", directory / "layer/changes"
-        mount(directory / "layer", "-t", "tmpfs", "tmpfs")
-        for name in ("changes", "work"):
-            (directory / "layer" / name).mkdir()
-        lower = "/" if image is None else f"{image.changes}:/"
-        layers = f"lowerdir={lower},upperdir={self.changes},workdir={directory}/layer/work"
-        mount(self.root, "-t", "overlay", "overlay", "-o", layers)
-        for name in ("dev", "proc"):
-            mount(self.root / name, "--bind", f"/{name}")
-        mount(self.root / CLONE[1:], "--bind", "-o", "ro", ROOT)
-        self.prefix = [*network, "chroot", str(self.root), "env", "-i", _PATH]
-        self.exports, self.services, self.peers = [], {}, {}
+    """A booted machine with a clone of `source`, and an empty disk at `/var/lib/odradek`."""
 
-    def shell(self, line):
-        return run(*self.prefix, "bash", "-ec", "\n".join([f"cd {CLONE}", *self.exports, line]))
+    def __init__(self, site, number, image, source=ROOT):
+        self.site, self.number, self.address = site, number, list(NAMES)[number]
+        self.directory = Path(tempfile.mkdtemp(prefix=f"machine{number}-", dir=site.directory))
+        self.root = site.root / self.directory.relative_to("/") / "root"
+        self.exports, self._network = [], self.directory.name
+        site.shell(f"""
+            cd {self.directory}
+            mkdir root layer
+            mount -t tmpfs tmpfs layer
+            mkdir layer/changes layer/work layer/clone layer/scratch
+            mount -t overlay overlay -o lowerdir={image},upperdir=layer/changes,workdir=layer/work root
+            cp /etc/hosts root/etc/hosts
+            mkdir root/disks root{CLONE}
+            mount -t overlay overlay -o lowerdir={source},upperdir=layer/clone,workdir=layer/scratch root{CLONE}
+            ip netns add {self._network}
+            ip link add link{number} type veth peer name eth0 netns {self._network}
+            ip link set link{number} master hub up
+            ip -n {self._network} link set lo up
+            ip -n {self._network} address add {self.address}/24 dev eth0
+            ip -n {self._network} link set eth0 address 02:00:00:00:00:0{number} up""")
+        self.insert_disk("a", "/var/lib/odradek")
+        self.boot()
 
-    def type(self, line):
-        """Runs a line of the page."""
-        program = line.split()[0]
-        if program == "export":
+    def insert_disk(self, name, mount_point=None, size="2G"):
+        """Puts a new file system at `/disks/NAME`. In a container, systemd ignores devices below `/dev`."""
+        held = tempfile.mkdtemp(dir=self.directory)
+        # The site's mount holds the loop device, which the kernel frees with it.
+        device = self.site.shell(f"""
+            image=$(mktemp -p {self.directory}/layer)
+            truncate -s {size} $image
+            mkfs.ext4 -q $image
+            mount -o loop $image {held}
+            stat -c %d {held}""")
+        (self.root / "disks" / name).unlink(missing_ok=True)
+        os.mknod(self.root / "disks" / name, stat.S_IFBLK | 0o600, int(device))
+        if mount_point:
+            with (self.root / "etc/fstab").open("a") as fstab:
+                fstab.write(f"/disks/{name} {mount_point} ext4 nofail 0 0\n")
+
+    def boot(self):
+        cgroup = tempfile.mkdtemp(dir=self.site.cgroup)
+        nspawn = f"""
+            mount -t tmpfs tmpfs /sys/fs/cgroup
+            mount -t cgroup2 cgroup2 /sys/fs/cgroup
+            exec systemd-nspawn --boot --register=no --keep-unit --console=passive --link-journal=no --resolv-conf=off \
+                --machine=machine{self.number} --directory={self.directory}/root --system-call-filter=cachestat \
+                --rlimit=NOFILE=1024:$(ulimit -Hn) --network-namespace-path=/run/netns/{self._network} \
+                --bind-ro={ROOT}:/srv/current --bind-ro={images.wheels()}:/srv/wheels"""
+        unshare = "unshare --cgroup --pid --fork --mount-proc"
+        script = f"echo 0 > {cgroup}/cgroup.procs; exec {unshare} bash -ec {shlex.quote(nspawn)}"
+        log = self.directory / "nspawn.log"
+        with log.open("a") as output:
+            self._process = subprocess.Popen(
+                [*self.site.prefix, "bash", "-ec", script], stdin=subprocess.DEVNULL, stdout=output, stderr=output
+            )
+        self.site.stack.callback(self._process.wait)
+
+        def init():
+            assert self._process.poll() is None, log.read_text()
+            return _descendant(self._process.pid, "systemd")
+
+        self._pid = eventually(init, "systemd")
+        self.prefix = ["nsenter", f"--target={self._pid}", "--all", "--", "env", "-i", f"--chdir={CLONE}"]
+        self.prefix += ["HOME=/root", "LANG=C.UTF-8", "bash", "--login"]
+        eventually(lambda: self.shell("systemctl is-active multi-user.target"), "the boot", ignoring=(AssertionError,))
+
+    def shut_down(self):
+        os.kill(self._pid, signal.SIGRTMIN + 4)
+        self._process.wait(400)
+
+    def plug(self, is_connected):
+        self.site.shell(f"ip link set link{self.number} {'master hub' if is_connected else 'nomaster'}")
+
+    def destroy(self):
+        """The machine vanishes without closing a connection."""
+        self.site.shell(f"ip link delete link{self.number}")
+        os.kill(self._pid, signal.SIGKILL)
+        self._process.wait(60)
+
+    def iptables(self, rule):
+        self.site.shell(f"ip netns exec {self._network} iptables -w {rule}")
+
+    def shell(self, line, codes=(0,)):
+        """Runs a line in root's login shell, which remembers earlier lines that start with `export`."""
+        script = "\n".join(["exec 2>&1", *self.exports, line])
+        done = subprocess.run(
+            [*self.prefix, "-c", script], input="", capture_output=True, text=True, timeout=900, check=False
+        )
+        assert done.returncode in codes, f"machine {self.number}: {line}\n{done.stdout}{done.stderr}"
+        if line.startswith("export "):
             self.exports.append(line)
-        elif program in ("apt-get", "scp", "systemctl"):
-            words = [word for word in self.shell(f"echo {line}").split()[1:] if not word.startswith("-")]
-            getattr(self, program.replace("-", "_"))(*words)
-        else:
-            self.shell(line)
+        return done.stdout
 
-    def apt_get(self, _, *packages):
-        for package in packages:
-            run("dpkg", "--status", package)
 
-    def scp(self, *paths):
-        address, _, target = paths[-1].partition(":")
-        run("cp", "-p", *(f"{self.root}{each}" for each in paths[:-1]), f"{self.peers[address].root}{target}")
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("directory", type=Path)
+    parser.add_argument("--hosts", type=int, choices=range(1, len(NAMES) + 1), default=3)
+    parser.add_argument("--with-packages", action="store_true", help="start with Debian's packages installed")
+    options = parser.parse_args()
+    options.directory.mkdir()
+    image = images.with_packages() if options.with_packages else images.blank()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    with suppress(KeyboardInterrupt), running_site(options.directory.resolve()) as site:
+        entries = {"outside": [*site.prefix, "bash"]}
+        for number in range(options.hosts):
+            host = Host(site, number, image)
+            host.insert_disk("spare")
+            entries[f"on{number}"] = host.prefix
+        for name, command in entries.items():
+            (site.directory / name).write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+            (site.directory / name).chmod(0o700)
+        print(f"ready: these scripts in {site.directory} take the arguments of bash:", *entries, flush=True)
+        signal.pause()
 
-    def systemctl(self, verb, name):
-        if verb == "enable":
-            unit = name if "." in name else f"{name}.service"
-            assert (said := self.shell(f"systemd-analyze verify {unit} 2>&1")) == "", said
-        if verb in ("stop", "restart") and name in self.services:
-            self.services.pop(name).stop()
-        if verb != "stop" and not name.endswith(".timer"):
-            service = self.services[name] = Service(self, name)
-            if service.unit.get("Type") == "oneshot":
-                service.manager.join()
-                service.stop()
+
+if __name__ == "__main__":
+    main()

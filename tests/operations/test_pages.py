@@ -1,67 +1,236 @@
-"""Each runbook in docs/operations is walked through, on a cluster that is well before it and after it."""
+"""The runbooks and the units, on one cluster that the installation page has set up with DNS names.
 
-from __future__ import annotations
+Each test leaves three healthy machines to the next. The machines' journals are saved in the fixture's directory.
+"""
 
-import json
 import re
-from collections.abc import Iterator
 
 import pytest
 
-from tests.operations.machine import PAGES, Line, Machine, lines_of
+from tests.operations import test_upgrading as upgrading
+from tests.operations.hosts import NAMES, running_site
+from tests.operations.installed_cluster import HEALTH, WITH_ZOOKEEPER, InstalledCluster
+from tests.operations.pages import page_text
 from tests.site.page_index import SECTIONS, pages_of
+from tests.support.crashes import ENDED, WAITS
+from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 
-# In the order of the guide.
-GUIDE = re.findall(r"^- \[.*\]\(([a-z-]+\.md)\)", (PAGES / "README.md").read_text(), re.MULTILINE)
-SPARK = "backup-and-restore.md"
-RECORDS = 50
-EXTRA = {"lost-zookeeper.md": 1}  # records that a page writes itself
+pytestmark = [linux_only("namespaces"), pytest.mark.timeout(1800)]
+
+INSTALL = "bash $FILES/install.sh"
+ORDERS = [str(each) for each in range(50)]
+# Fifty partitions of each internal topic would only make every move slower.
+OWN_SETTINGS = (
+    "offsets.topic.num.partitions=3 transaction.state.log.num.partitions=3 group.initial.rebalance.delay.ms=0"
+)
 
 
 @pytest.fixture(scope="module")
-def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
-    made = Machine(tmp_path_factory.mktemp("operations"))
-    try:
-        made.start()
-        # No page changes a group's topic, but each of them has to move and recover one.
-        made.run(Line("odradek topics create orders --replica-assignment 0:1:2,1:2:0", (0,)))
-        made.run(Line("odradek topics create others --partitions 4", (0,)))
-        yield made
-    finally:
-        made.stop()
+def installed(tmp_path_factory):
+    with running_site(tmp_path_factory.mktemp("hosts")) as site:
+        cluster = InstalledCluster(site, NAMES)
+        cluster.follow(page_text("installation.md", r"[23]\."), only=[0])
+        for number in (1, 2):
+            cluster.copy_software(number)
+        cluster.follow(page_text("installation.md", r"3\."), only=[1, 2])
+        for host in cluster.hosts.values():
+            host.exports.clear()  # as after a new login
+            host.shell(f"printf '%s\\n' {OWN_SETTINGS} >> /etc/odradek/$ID.properties")
+        cluster.follow(page_text("installation.md", r"[4-9]\."))
+        cluster.shell("odradek topics create orders --replica-assignment 0:1:2,1:2:0")
+        cluster.shell(f"seq 0 {ORDERS[-1]} | odradek produce orders")
+        by_hand = {"format the disk": lambda: cluster.hosts[1].insert_disk("b", "/var/lib/odradek/1/b")}
+        cluster.follow(page_text("growing-and-shrinking.md", "Adding a disk"), by_hand)
+        cluster.launch_application()
+        yield cluster
 
 
-def count(machine: Machine, topic: str = "orders") -> int:
-    """Records of a topic; asked again while leaders change, as after an election of the page before."""
-    found: list[int] = []
-
-    def told() -> bool:
-        said = machine.run(Line(f"odradek get-offsets --topic {topic} --json", (0, 1)))
-        try:
-            found[:] = [int(row["offset"]) for row in json.loads(said)]
-        except (TypeError, ValueError):
-            return False
-        return True
-
-    eventually(told)
-    return sum(found)
+@pytest.fixture
+def cluster(installed):
+    with installed.in_use():
+        yield installed
+    assert [each for each in records(installed) if each.isdigit()] == sorted(ORDERS)
 
 
-def test_every_page_is_in_the_guide() -> None:
+def records(cluster, topic="orders"):
+    return sorted(cluster.shell(f"odradek consume {topic} --from-beginning -e 2>/dev/null").splitlines())
+
+
+def unit(host, name):
+    return host.shell(f"systemctl show -P {name} odradek@$ID").strip()
+
+
+def test_every_runbook_is_in_the_guide_and_has_a_test():
+    guide = re.findall(r"^- \[.*\]\(([a-z-]+)\.md\)", page_text("README.md"), re.MULTILINE)
     [runbooks] = [entry["Runbooks"] for entry in SECTIONS["Operations"] if "Runbooks" in entry]
-    assert list(pages_of(runbooks)) == [f"operations/{page}" for page in ("README.md", *GUIDE)]
-    assert all(lines_of(page) for page in GUIDE)
+    assert list(pages_of(runbooks)) == [f"operations/{page}.md" for page in ("README", *guide)]
+    assert {f"test_{page.replace('-', '_')}" for page in guide} <= {*globals(), *vars(upgrading)}
 
 
-@pytest.mark.parametrize("page", GUIDE)
-def test_page(machine: Machine, page: str) -> None:
-    if page == SPARK:
-        pytest.importorskip("pyspark")
-    before = count(machine)
-    machine.run(Line(f"seq {RECORDS} | odradek produce orders", (0,)))
-    said = [machine.run(line) for line in lines_of(page)]
-    assert count(machine) == before + RECORDS + EXTRA.get(page, 0), "\n".join(said)
-    machine.run(Line("odradek cluster health --wait-ms 60000 --skew-warning 100", (0,)))
-    if page == SPARK:
-        assert count(machine, "orders-again") == count(machine)
+def test_installation(cluster):
+    def ask(query):
+        return cluster.shell(f"promtool query instant http://127.0.0.1:9090 '{query}'").strip().splitlines()
+
+    def served():
+        connect = "openssl s_client -connect $ADDRESS:$port -cert /etc/odradek/machine.pem 2>&1"
+        serials = f"for port in 9093 2182; do {connect} | openssl x509 -noout -serial; done"
+        return {serial for host in cluster.hosts.values() for serial in host.shell(serials).split()}
+
+    cluster.application("exceed_acls")
+    assert "Mode" not in cluster.shell("echo srvr | openssl s_client -quiet -connect $ADDRESS:2182 || true")
+    assert "already trusts" in cluster.shell("bash $FILES/certificates.sh /root/forgotten $ADDRESS", (1,))
+    before = served()
+    cluster.follow(page_text("installation.md", r"2\.", "Renewing"))
+    assert len(served() - before) == 3
+    assert not served() & before
+    eventually(lambda: len(ask("up == 1")) == 3, "the scrapes")
+    assert not ask('ALERTS{alertstate="firing"}[1h]')
+
+
+def test_full_disk(cluster):
+    """Other files take two disks to their reserve of 97 MiB. The deletion of a topic must be enough for writes."""
+    hosts = cluster.hosts[0], cluster.hosts[2]
+    cluster.shell("odradek topics create large --replica-assignment 0:2")
+    cluster.shell("head -c 60M /dev/urandom | base64 -w 500000 | odradek produce large")
+    for host in hosts:
+        host.shell("cd /var/lib/odradek; fallocate -l $(($(df -m --output=avail . | tail -n 1) - 90))M other")
+    eventually(lambda: re.search("is full.*large", cluster.shell("odradek cluster health", (0, 1, 2))), "full disks")
+    deletion, retention = page_text("full-disk.md", "Find", "Make room").replace("orders", "large").split("### Lower")
+    cluster.follow(retention + deletion)
+    cluster.application("advance")
+    for host in hosts:
+        host.shell("rm /var/lib/odradek/other")
+    cluster.follow(page_text("full-disk.md", "Check"))
+
+
+def test_the_script_overwrites_nothing(installed):
+    host = installed.hosts[2]
+    edited = "/etc/systemd/system/zookeeper.service /etc/zookeeper/zoo.cfg /etc/profile.d/odradek.sh /root/*.pem"
+    host.shell(f"echo '# edited' | tee -a {edited}")
+    state = f"{upgrading.KEPT} {edited}; ls -ld --full-time /opt/odradek/bin/*; pgrep -ou odradek; pgrep -ou zookeeper"
+    before = host.shell(state)
+    assert re.findall(r"Kept (\S+),", host.shell(INSTALL)) == edited.split()[:1]
+    for mistake, message in {"ID=1": "machine 1 is", "ID=7": "this machine has", "ID=x": "must be a number"}.items():
+        assert message in host.shell(f"{mistake} {INSTALL}", (1,))
+    assert host.shell(state) == before
+
+
+def test_the_unit_returns_after_a_signal_but_not_after_a_wrong_setting(cluster):
+    for number, signal in ((1, "SIGKILL"), (2, "SIGHUP")):
+        host = cluster.hosts[number]
+        pid = unit(host, "MainPID")
+        host.shell(f"kill -{signal} {pid}")
+        eventually(lambda host=host, pid=pid: unit(host, "MainPID") not in ("0", pid), "the restart")
+        cluster.application("advance")
+        cluster.shell(HEALTH)
+        log = host.shell(f"journalctl _SYSTEMD_INVOCATION_ID={unit(host, 'InvocationID')}")
+        assert ENDED in log
+        assert WAITS not in log
+    settings = [unit(host, each) for each in ("StartLimitIntervalUSec", "RestartUSec", "OOMPolicy")]
+    assert settings == ["0", "500ms", "continue"]
+    host.shell("echo broker.id=7 >> /etc/odradek/2.properties; systemctl restart odradek@2")
+    eventually(lambda: unit(host, "ActiveState") == "failed", "the end of the unit")
+    assert unit(host, "ExecMainStatus") == "2"
+    host.shell("sed -i '$d' /etc/odradek/2.properties; systemctl start odradek@2")
+
+
+def test_the_unit_waits_for_late_disks_and_writes_nothing_below_them(cluster):
+    host = cluster.hosts[1]
+    host.shell("mv /disks/a /disks/a.late; mv /disks/b /disks/b.late")
+    host.shut_down()
+    host.boot()
+    for disk, path in (("a", "/var/lib/odradek"), ("b", "/var/lib/odradek/1/b")):
+        message = f"The disk of {path} is not mounted"
+        eventually(lambda message=message: host.shell("journalctl -b -u odradek@1").count(message) > 1, message)
+        host.shell(f"chown odradek: {path}")
+        assert message in host.shell(INSTALL, (1,))
+        assert host.shell(f"ls -A {path}") == ""
+        host.shell(f"mv /disks/{disk}.late /disks/{disk}")
+
+
+def test_a_machine_is_cut_off(cluster):
+    cluster.hosts[2].plug(False)
+    cluster.application("advance")
+    cluster.hosts[2].plug(True)
+
+
+def test_rolling_restart(cluster):
+    before = {unit(host, "InvocationID") for host in cluster.hosts.values()}
+    cluster.follow(page_text("rolling-restart.md"))
+    assert not before & {unit(host, "InvocationID") for host in cluster.hosts.values()}
+    cluster.hosts[2].shell("systemctl stop zookeeper")
+    assert "machine2.test:2182 does not respond" in cluster.shell(f"odradek cluster health {WITH_ZOOKEEPER}", (1, 2))
+    cluster.hosts[2].shell("systemctl start zookeeper")
+
+
+def test_moving_partitions(cluster):
+    cluster.follow(page_text("moving-partitions.md"))
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_replacing_a_broker(cluster, has_room):
+    other = r"```bash\n(?s:.*?)```\n" if has_room else r"    find .*\n"
+    steps, start = re.sub(other, "", page_text("replacing-a-broker.md", "Replacing the data")).split("**3. ")
+    throttle, release = page_text("replacing-a-broker.md", "Throttling").split("Remove it")
+    assert cluster.follow(steps)["odradek topics describe --unavailable"] == ""
+    cluster.hosts[2].shell("test ! -e /var/lib/odradek/2/a/meta.properties")
+    cluster.follow(f"{throttle}**On machine 2** {start}{release}")
+
+
+def test_rebuilding_a_machine(cluster):
+    cluster.rebuild_machine_2()
+
+
+@pytest.mark.parametrize(("disk", "path"), [("a", "/var/lib/odradek"), ("b", "/var/lib/odradek/1/b")])
+def test_replacing_a_disk(cluster, disk, path):
+    text = re.sub("DISK=.*", f"DISK={path}", page_text("storage-recovery.md", "A disk has failed"))
+    cluster.follow(text, {"Exchange the disk": lambda: cluster.hosts[1].insert_disk(disk)})
+    cluster.hosts[1].shell(f"cd /var/lib/odradek/1/b && test -d orders-0 -a -d lost+found && findmnt /disks/{disk}")
+
+
+def test_storage_recovery(cluster):
+    """The cluster is intact, so the remedies must change nothing. tests/cluster applies them to damage."""
+    text = page_text("storage-recovery.md", "A broker has crashed", "A partition has no", "Records")
+    replica = "/var/lib/odradek/0/a/orders-0"
+    cluster.follow(text.replace("DIRECTORY", replica).replace(" FILE\n", f" {replica}/{0:020}.log\n"))
+
+
+def test_lost_zookeeper(cluster):
+    cluster.follow(page_text("lost-zookeeper.md", "Backing up"))
+    cluster.shell("odradek configs set --topic orders max.message.bytes=777777")
+    cluster.follow(page_text("lost-zookeeper.md"))
+    assert "777777" not in cluster.shell("odradek topics describe orders")
+    assert "without ZooKeeper" in records(cluster)
+    for host in cluster.hosts.values():
+        host.shell("test -d /var/lib/zookeeper/version-2.~1~")
+
+
+def test_backup_and_restore(installed):
+    installed.follow(page_text("backup-and-restore.md"))
+    assert records(installed, "orders-again") == records(installed)
+
+
+def test_growing_and_shrinking(cluster):
+    host = cluster.add_host(3)
+    cluster.copy_software(3)
+    cluster.follow(page_text("growing-and-shrinking.md", "Adding a broker"))
+    host.shell("ls /var/lib/odradek/3/a/*/*.log && test ! -e /etc/zookeeper/zoo.cfg")
+    cluster.follow(page_text("growing-and-shrinking.md", "Removing"))
+    host.shut_down()
+    host.boot()
+    assert unit(host, "ActiveState") == "inactive"
+    cluster.hosts.pop(3).destroy()
+
+
+def test_processes(cluster):
+    def open_ports():
+        for host in cluster.hosts.values():
+            for port, origin in ((9192, "Applications"), (9193, "machines"), (8180, "Prometheus")):
+                cluster.open_ports(host, port, origin)
+
+    cluster.follow(page_text("processes.md", "Adding"), {"9192, 9193 and 8180": open_ports})
+    assert len(cluster.json("odradek brokers list")) == 6
+    cluster.application("advance")
+    cluster.follow(page_text("processes.md", "Removing"))
+    assert len(cluster.json("odradek brokers list")) == 3

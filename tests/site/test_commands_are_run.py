@@ -14,7 +14,7 @@ from tests.site.test_site import PAGES, commands_in
 from tests.support.cluster import python_environment
 from tests.support.paths import ROOT
 
-GUIDE = "tests/operations/test_pages.py::test_page"
+GUIDE = "tests/operations/test_pages.py::test_"
 REFERENCE = "tests/operations/test_reference_pages.py::test_commands"
 ZOOKEEPER = "tests/operations/test_reference_pages.py::test_zookeeper_of_one_node"
 SECURITY = "tests/operations/test_security_page.py::test_from_nothing_to_scram"
@@ -24,18 +24,18 @@ RUN = {
     "docs/monitoring/client-telemetry.md": REFERENCE,
     "docs/kafka/kafka-4.md": "tests/cluster/test_features.py::test_the_commands_of_the_manual",
     "docs/monitoring/logging.md": REFERENCE,
-    "docs/operations/backup-and-restore.md": GUIDE,
-    "docs/operations/growing-and-shrinking.md": GUIDE,
-    "docs/operations/installation.md": "tests/operations/test_installation.py::test_three_machines",
-    "docs/operations/lost-zookeeper.md": GUIDE,
-    "docs/operations/moving-partitions.md": GUIDE,
-    "docs/operations/full-disk.md": "tests/faults/test_disk_reserve.py::test_too_many_full_disks_stop_only_producers",
-    "docs/operations/processes.md": "tests/cluster/test_processes.py::test_a_broker_grows_and_shrinks_as_the_page_says",
-    "docs/operations/replacing-a-broker.md": GUIDE,
-    "docs/operations/storage-recovery.md": GUIDE,  # and tests/cluster/test_repairs.py, tests/tiering/test_recoveries.py
-    "docs/operations/rolling-restart.md": GUIDE,
+    "docs/operations/backup-and-restore.md": GUIDE + "backup_and_restore",
+    "docs/operations/full-disk.md": GUIDE + "full_disk",
+    "docs/operations/growing-and-shrinking.md": GUIDE + "growing_and_shrinking",
+    "docs/operations/installation.md": GUIDE + "installation",
+    "docs/operations/lost-zookeeper.md": GUIDE + "lost_zookeeper",
+    "docs/operations/moving-partitions.md": GUIDE + "moving_partitions",
+    "docs/operations/processes.md": GUIDE + "processes",
+    "docs/operations/replacing-a-broker.md": GUIDE + "replacing_a_broker",
+    "docs/operations/storage-recovery.md": GUIDE + "storage_recovery",  # and tests/tiering/test_recoveries.py
+    "docs/operations/rolling-restart.md": GUIDE + "rolling_restart",
     "docs/operations/tiered-storage.md": "tests/tiering/test_switches.py::test_the_set_up_of_the_manual",
-    "docs/operations/upgrading.md": GUIDE,
+    "docs/operations/upgrading.md": "tests/operations/test_upgrading.py::test_upgrading",
     "docs/command-line/produce-and-consume.md": "tests/operations/test_command_line_pages.py::test_produce_and_consume",
     "docs/command-line/schemas.md": "tests/clients/test_schemas_page.py::test_the_page",
     "docs/registry/README.md": "tests/registry/test_serializers.py::test_the_first_steps_of_the_page",

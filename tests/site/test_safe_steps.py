@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from tests.operations.machine import lines_of
+from tests.operations.pages import blocks_in, page_text
 from tests.site.test_site import PAGES
 from tests.support.paths import ROOT
 from tests.support.platforms import linux_only
@@ -28,7 +28,7 @@ def test_the_backup_and_the_restore_of_zookeeper_keep_what_they_replace(tmp_path
     for file, text in ((live, "new"), (backup, "old")):
         file.parent.mkdir(parents=True)
         file.write_text(text)
-    steps = [each.text for each in lines_of("lost-zookeeper.md") if "/zookeeper" in each.text]
+    steps = [line for each in blocks_in(page_text("zookeeper.md", "Backing up and restoring")) for line in each.lines]
     script = "\n".join([copy, "sync() { true; }", *steps]).replace(" /", " ./")
     subprocess.run(["bash", "-c", script], cwd=tmp_path, capture_output=True, timeout=60, check=False)
     assert (live.read_text(), backup.read_text()) == ("new", "old" if copy else "new")

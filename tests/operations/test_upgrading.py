@@ -1,0 +1,41 @@
+"""A cluster that the previous release's own page has installed is upgraded, and keeps its settings, paths and ids."""
+
+import pytest
+
+from tests.operations.hosts import CLONE, running_site
+from tests.operations.installed_cluster import InstalledCluster
+from tests.operations.pages import page_text
+from tests.support.platforms import linux_only
+from tests.support.releases import SESSIONS_RELEASE, source_of
+
+KEPT = "sha256sum /etc/odradek/*.{properties,pem} /etc/zookeeper/*.{cfg,pem} /var/lib/zookeeper/myid"
+
+
+@linux_only("namespaces")
+@pytest.mark.timeout(2400)
+def test_upgrading(tmp_path):
+    release = source_of(SESSIONS_RELEASE, tmp_path / "release")
+    with running_site(tmp_path) as site:
+        cluster = InstalledCluster(site, {}, release)
+        software = page_text("installation.md", r"2\.", source=release)
+        cluster.follow(software, only=[0])
+        for number in (1, 2):
+            cluster.copy_software(number)
+        cluster.follow("".join(each for each in software.splitlines(True) if "/opt/odradek" not in each), only=[1, 2])
+        cluster.follow(page_text("installation.md", r"[3-8]\.", r"10\.", source=release))
+        cluster.launch_application()
+        hosts = list(cluster.hosts.values())
+        before, version = [host.shell(KEPT) for host in hosts], cluster.shell("odradek --version")
+
+        def check_out():
+            for host in hosts:
+                host.shell(f"mount --bind /srv/current {CLONE}")
+
+        with cluster.in_use():
+            cluster.follow(page_text("upgrading.md"), {"Check it out": check_out})
+            assert [host.shell(KEPT) for host in hosts] == before
+            for host in hosts:
+                assert host.shell("odradek --version") != version
+                host.shell('cd $FILES; for unit in *.service; do cmp "$unit" "/etc/systemd/system/$unit" || exit; done')
+            cluster.rebuild_machine_2()
+            assert "server.0=" in cluster.hosts[2].shell("cat /etc/zookeeper/zoo.cfg")
