@@ -214,6 +214,15 @@ def write_run(log: PartitionLog, run: Run, batches: dict[Any, CheckedBatch], lea
         run.end_offset = log.local.end.message_offset
 
 
+def is_stored(log: PartitionLog, batch: CheckedBatch) -> bool:
+    """Whether a client's batch repeats an earlier one, so that its append would write nothing."""
+    if batch.producer_id < 0 or batch.traits & REFUSED:
+        return False
+    with log.lock:
+        entry = log.producers.last_entry(batch.producer_id)
+        return entry is not None and _find_duplicate(log, entry, RecordBatch(batch.data)) is not None
+
+
 def is_flush_due(log: PartitionLog) -> bool:
     """Whether `flush.messages` asks for a flush."""
     local = log.local
@@ -361,13 +370,8 @@ def _check_producer(
     producer_id = batch.producer_id
     if run.origin is AppendOrigin.CLIENT:
         entry = producers.last_entry(producer_id)
-        if entry is not None:
-            duplicate = entry.find_duplicate(batch)
-            if duplicate is None and entry.is_cut and entry.is_out_of_order(batch):
-                recall_earlier_batches(entry, log.local.segments)
-                duplicate = entry.find_duplicate(batch)
-            if duplicate is not None:
-                return duplicate
+        if entry is not None and (duplicate := _find_duplicate(log, entry, batch)) is not None:
+            return duplicate
         # A late write is rejected below, for its epoch.
         is_late = entry is not None and entry.has_ended(batch.producer_epoch)
         if batch.is_transactional and not is_late and not producers.is_verified(batch, run.guards.get(sender)):
@@ -381,6 +385,14 @@ def _check_producer(
     if txn is not None:
         changes.completed.append(txn)
     return None
+
+
+def _find_duplicate(log: PartitionLog, entry: ProducerStateEntry, batch: RecordBatch) -> BatchMetadata | None:
+    duplicate = entry.find_duplicate(batch)
+    if duplicate is None and entry.is_cut and entry.is_out_of_order(batch):
+        recall_earlier_batches(entry, log.local.segments)
+        duplicate = entry.find_duplicate(batch)
+    return duplicate
 
 
 def _in_place(data: Any, parts: list[Any]) -> Any:

@@ -32,7 +32,7 @@ from odradek.broker.replication.partitions import Partitions
 from odradek.controller._quorum import spare
 from odradek.log._directory.admission import GO, Use
 from odradek.log._directory.space import Claim
-from odradek.log.partition._leader_appends import Run
+from odradek.log.partition._leader_appends import Run, is_stored
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
@@ -85,7 +85,7 @@ class FullDisks:
     # ---- producers
 
     def _append(self, partition: Partition, run: Run) -> bool:
-        """Append the batches of a run up to the one that reaches a limit, and refuse the others."""
+        """Append the batches of a run up to the one that reaches a limit, and refuse the others that are new."""
         log, batches = partition.leader_log(), run.batches
         if log is None or run.origin is not AppendOrigin.CLIENT or log.topic_partition.topic in INTERNAL_TOPICS:
             return partition._append_run(run)
@@ -100,7 +100,7 @@ class FullDisks:
         self._backlog.add(size)
         if refusal is None:
             return partition._append_run(run)
-        run.batches = taken
+        run.batches = taken = {sender: it for sender, it in batches.items() if sender in taken or is_stored(log, it)}
         try:
             return bool(taken) and partition._append_run(run)
         finally:

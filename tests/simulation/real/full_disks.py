@@ -42,7 +42,8 @@ class FullDisks:
         simulate_all_locks(cluster.patch)  # an append takes the lock of the directories' states
         cluster.patch(reserves, "file_system_name", lambda _: "simulated")
         cluster.patch(os, "statvfs", self._statvfs)
-        self._before(Partition, "_append_run", self._on_append)
+        append = Partition._append_run
+        cluster.patch(Partition, "_append_run", lambda partition, run: self._append(append, partition, run))
         self._before(Reporter, "hand_over", self._on_handovers)
 
     def _before(self, owner, name, look):
@@ -59,6 +60,9 @@ class FullDisks:
         free = max(0, self._capacities[path] - used(path)) if path in self._capacities else ROOMY
         return SimpleNamespace(f_frsize=1, f_bavail=free, f_blocks=ROOMY + crc32(self._cluster.shown(path).encode()))
 
+    def leave(self, path, free):
+        self._capacities[path] = used(path) + free
+
     def _fill(self, _, rng):
         cluster, brokers = self._cluster, list(self._cluster.brokers.values())
         duration_ms = rng.choice((800, 2_500, 4_000, 6_000))
@@ -67,7 +71,7 @@ class FullDisks:
                 left, until_ms = rng.choice(LEFT), duration_ms + rng.choice((0, 1_000))
                 if path not in self._capacities:
                     cluster.note(f"{cluster.shown(path)} has {left} bytes left for {until_ms} ms")
-                    self._capacities[path] = used(path) + left
+                    self.leave(path, left)
                     cluster.runtime.after(until_ms, lambda path=path: self._empty(path))
         return True
 
@@ -81,17 +85,20 @@ class FullDisks:
     def wait_over(self):
         self._cluster.runtime.run(lambda: not self._capacities, 10_000)
 
-    def _on_append(self, partition, run):
+    def _append(self, append, partition, run):
         if (log := partition.leader_log()) is None:
-            return
+            return append(partition, run)
         tp, paused = log.topic_partition, [id_ for id_, each in partition.remote_replicas.items() if each.is_paused]
         for follower in paused:
             self._count("paused followers", tp, partition.leader_epoch, follower)
+        was_full = log.env.disks[log.parent_dir].state.is_full
+        moved = append(partition, run)
         if tp.topic in INTERNAL_TOPICS:
             if paused:
                 self._history.broken(Invariant.RESERVE, f"the replicas {paused} of {tp} are paused")
-        elif run.origin is AppendOrigin.CLIENT and log.env.disks[log.parent_dir].state.is_full:
+        elif run.origin is AppendOrigin.CLIENT and was_full and run.size:
             self._history.broken(Invariant.RESERVE, f"{tp} takes a producer's records on a full disk")
+        return moved
 
     def _on_handovers(self, _, handovers, __):
         for each in handovers:
