@@ -2,11 +2,12 @@
 
 Producers can be further ahead of a follower than its reserve is large. If they were stopped only when it is full, the
 rest could never be committed. So each leader keeps its backlog within a share of what such a follower can still take.
-The backlog is one sum for all those followers, since several may be on one disk.
+The backlog is one sum for each file system, which several followers may share.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final, NamedTuple
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
@@ -18,17 +19,25 @@ from odradek.timer.clock import Clock
 
 NOTICE_MS: Final = 2_500
 """A follower repeats its notice well within this time."""
+_VERDICT_MS: Final = 50
+"""Measuring visits every partition, so a backlog that was found too large counts as such for this long."""
 
 
 class _Share(NamedTuple):
     size: int
     directory: str
     at_ms: int
-    is_on_own_disk: bool
+    file_system: str
+
+
+class _Measurement(NamedTuple):
+    sizes: Counter[str]
+    """By file system."""
+    at_ms: int
 
 
 class Backlog:
-    """Lock-free: `shares` gets single operations, and each notice has the estimate measured again."""
+    """Lock-free: `shares` gets single operations, and each notice has the backlog measured again."""
 
     def __init__(self, partitions: Partitions, metadata: MetadataCache, clock: Clock) -> None:
         self.shares: dict[int, _Share] = {}
@@ -36,7 +45,8 @@ class Backlog:
         self._partitions = partitions
         self._metadata = metadata
         self._clock = clock
-        self._estimate: float = 0
+        self._measured: _Measurement | None = None
+        self._added = 0
 
     def take_notice(self, broker: int, notice: DiskNotice) -> None:
         """Every broker may lead, and one more share is left for what the notices report too late.
@@ -44,12 +54,13 @@ class Backlog:
         Where followers share the leader's disk, as in a development cluster, it gets each record several times.
         """
         if notice.tightest_directory:
-            is_own = notice.file_system in self._partitions.availability.disks.reserves.file_systems().values()
-            sharing = {broker, *(id_ for id_, each in self.shares.copy().items() if each.is_on_own_disk)}
+            disk = notice.file_system
+            is_own = disk in self._partitions.availability.disks.reserves.file_systems().values()
+            sharing = {broker, *(id_ for id_, each in self.shares.copy().items() if each.file_system == disk)}
             copies = 1 + len(sharing) if is_own else 1
             size = notice.spare_bytes // (len(self._metadata.snapshot.brokers) + 1) // copies
-            self.shares[broker] = _Share(size, notice.tightest_directory, self._clock.monotonic_ms(), is_own)
-            self._estimate = float("inf")
+            self.shares[broker] = _Share(size, notice.tightest_directory, self._clock.monotonic_ms(), disk)
+            self._measured = None
         else:
             self.shares.pop(broker, None)
 
@@ -59,22 +70,32 @@ class Backlog:
                 self.shares.pop(broker, None)
 
     def add(self, size: int) -> None:
-        self._estimate += size
+        self._added += size
 
     def overtaxed(self, more: int) -> dict[int, str]:
         """The followers whose share the backlog exceeds with `more` bytes, each with its directory."""
-        shares = self.shares.copy()
-        if any(self._estimate + more > each.size for each in shares.values()):
-            self._estimate = self._measure()
-        return {broker: each.directory for broker, each in shares.items() if self._estimate + more > each.size}
+        shares, measured = self.shares.copy(), self._measured
+        if measured is None or any(self._is_in_doubt(each, measured, more) for each in shares.values()):
+            self._added = 0
+            measured = self._measured = self._measure(shares)
+        return {id_: it.directory for id_, it in shares.items() if measured.sizes[it.file_system] + more > it.size}
 
-    def _measure(self) -> int:
-        total = 0
+    def _is_in_doubt(self, share: _Share, measured: _Measurement, more: int) -> bool:
+        if (size := measured.sizes[share.file_system]) > share.size:
+            return self._clock.monotonic_ms() - measured.at_ms >= _VERDICT_MS
+        return size + self._added + more > share.size
+
+    def _measure(self, shares: dict[int, _Share]) -> _Measurement:
+        sizes = Counter[str]()
         for partition in self._partitions.leaders():
             if (log := partition.log) is not None and log.high_watermark < log.log_end_offset:
-                members = map(partition.remote_replicas.get, filter(self.shares.__contains__, partition.isr_state.isr))
-                total += max((_bytes_from(log, each.log_end_offset_metadata) for each in members if each), default=0)
-        return total
+                lags: dict[str, int] = {}
+                for broker in filter(shares.__contains__, partition.isr_state.isr):
+                    if follower := partition.remote_replicas.get(broker):
+                        disk = shares[broker].file_system
+                        lags[disk] = max(lags.get(disk, 0), _bytes_from(log, follower.log_end_offset_metadata))
+                sizes.update(lags)
+        return _Measurement(sizes, self._clock.monotonic_ms())
 
 
 def _bytes_from(log: PartitionLog, place: LogOffsetMetadata) -> int:
