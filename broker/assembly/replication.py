@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.replication._health.backlog import Backlog
 from odradek.broker.replication._health.full_disks import FullDisks
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._leader.missed_starts import MissedStarts
@@ -153,11 +152,10 @@ def _connect_replicas(manager: ReplicaManager, peers: Peers, workers: Workers) -
 
 def _connect_controller(manager: ReplicaManager, reporter: Reporter, scheduler: Scheduler) -> None:
     manager.reporter = reporter
-    backlog = Backlog(manager.partitions, manager.metadata_cache, manager.clock)
     manager.full_disks = FullDisks(
         manager.partitions,
         manager.appender,
-        backlog,
+        manager.metadata_cache,
         reporter,
         scheduler,
         manager.clock,

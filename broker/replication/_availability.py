@@ -25,6 +25,8 @@ class Availability:
         """Replaced by that of the logs."""
         self.fence = 0
         """Counts the calls of `fence_appends`."""
+        self.without_reserves: set[int] = set()
+        """The brokers of another release, which have ignored a `DiskNotice`. Lock-free: it gets single operations."""
         self._partition_of = partition_of
         self._lock = threading.Lock()
 

@@ -20,6 +20,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
+from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._availability import admit, is_free
 from odradek.broker.replication._health.backlog import NOTICE_MS, Backlog
@@ -56,7 +57,7 @@ class FullDisks:
         self,
         partitions: Partitions,
         appender: LeaderAppender,
-        backlog: Backlog,
+        metadata: MetadataCache,
         reporter: Reporter,
         scheduler: Scheduler,
         clock: Clock,
@@ -64,8 +65,10 @@ class FullDisks:
     ) -> None:
         self._partitions = partitions
         self._disks = partitions.availability.disks
+        self._without_reserves = partitions.availability.without_reserves
         self._appender = appender
-        self._backlog = backlog
+        self._metadata = metadata
+        self._backlog = Backlog(partitions, metadata, clock)
         self._reporter = reporter
         self._scheduler = scheduler
         self._clock = clock
@@ -114,9 +117,9 @@ class FullDisks:
         ):
             return None
         me = partition.environment.broker_id
-        can_hand_over = self._reporter.gets_handovers(self._controller_epoch())
+        can_hand_over = self._reporter.gets_handovers(self._controller_epoch()) and not self._is_mixed(partition)
         if not can_hand_over and _suffice(partition, log, _others(partition, log) - {me}):
-            return None  # under this controller, only the disk's failure lets the others lead
+            return None  # beside another release, only the disk's failure lets the others lead
         return DiskFullError(me, path)
 
     def _followers_refusal(self, partition: Partition, log: PartitionLog, earlier_bytes: int) -> DiskFullError | None:
@@ -179,6 +182,7 @@ class FullDisks:
             for partition in filter(is_free, list(self._with_notices)):
                 self._review_notices(partition)
             self._backlog.expire()
+            self._forget_releases()
             self._hand_over()
         finally:
             with self._lock:
@@ -187,12 +191,22 @@ class FullDisks:
             if is_needed:
                 self._scheduler.schedule_once("full-disks", self._review, _REVIEW_MS)
 
+    def _forget_releases(self) -> None:
+        """A broker may be upgraded while it is down, or while no notice is sent."""
+        for broker in list(self._without_reserves):
+            if not (self._disks.reserves.is_tight and self._metadata.is_alive(broker)):
+                self._without_reserves.discard(broker)
+
     def _hand_over(self) -> None:
         now_ms = self._clock.monotonic_ms()
         self._full_since_ms = {path: self._full_since_ms.get(path, now_ms) for path in self._disks.reserves.full()}
         if paths := {path for path, since_ms in self._full_since_ms.items() if now_ms - since_ms >= _SETTLE_MS}:
-            handovers = (_handover(paths, each) for each in self._partitions.leaders())
+            handovers = (_handover(paths, each) for each in self._partitions.leaders() if not self._is_mixed(each))
             self._reporter.hand_over(list(filter(None, handovers)), self._controller_epoch())
+
+    def _is_mixed(self, partition: Partition) -> bool:
+        """A successor of another release would take this replica into the ISR again, to be elected once more."""
+        return not self._without_reserves.isdisjoint(partition.isr_state.isr)
 
 
 def _live_followers(partition: Partition) -> list[RemoteReplica]:

@@ -11,13 +11,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.replication._availability import admit
+from odradek.broker.replication._availability import Availability, admit
 from odradek.broker.replication._repair.peers import NO_ANSWER
 from odradek.broker.replication.follower._followed import Followed
 from odradek.broker.replication.follower.fetch_state import PartitionFetchState
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.log._directory.admission import GO, Use
-from odradek.log._directory.reserves import Reserves
 from odradek.log._directory.space import Claim
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -45,14 +44,15 @@ class Room:
     """Only the fetcher's thread uses it, and only while `reserves.is_tight`."""
 
     def __init__(
-        self, followed: Followed, leader: LeaderEndpoint, reserves: Reserves, max_bytes: int, wake: Work
+        self, followed: Followed, leader: LeaderEndpoint, availability: Availability, max_bytes: int, wake: Work
     ) -> None:
         """`wake` has another round follow this one at once."""
         self._max_bytes = max_bytes
         self._wake = wake
         self._followed = followed
         self._leader = leader
-        self._reserves = reserves
+        self._reserves = availability.disks.reserves
+        self._without_reserves = availability.without_reserves
         self._orders: dict[TopicPartition, _Order] = {}
         self._dropped: dict[TopicPartition, tuple[int, int]] = {}
         """The offset and size of the records that last did not fit. They are not fetched again until they do."""
@@ -89,6 +89,10 @@ class Room:
         except NO_ANSWER as error:
             self._followed.log_failure("reporting free space", error)
             return {tp: _Order(epochs[tp], Duty.ASK_AGAIN) for tp in named}
+        if answer is None:
+            self._without_reserves.add(self._leader.leader_id)
+        else:
+            self._without_reserves.discard(self._leader.leader_id)
         duties = {} if answer is None else dict(zip(named, answer.duties, strict=True))
         return {tp: _Order(epochs[tp], duties.get(tp)) for tp in named}
 

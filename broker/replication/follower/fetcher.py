@@ -129,7 +129,7 @@ class ReplicaFetcher:
         self._deletions = Deletions(followed.unlocking(side.ask), truncation)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._reserves = side.partitions.availability.disks.reserves
-        self._room = Room(followed, leader, self._reserves, partition_max_bytes, self._worker.wake)
+        self._room = Room(followed, leader, side.partitions.availability, partition_max_bytes, self._worker.wake)
         self._failed = failed
         self._clock = clock
         self._backoff_ms = backoff_ms

@@ -35,6 +35,7 @@ _FIRST_WITH_TAGS = 4
 class LeaderEndpoint(Protocol):
     """All calls block, and raise `OSError` when no answer comes and `ApiError` when the whole request is refused."""
 
+    leader_id: int = -1
     wait_limit_ms: int | None = None
     """A fetch waits no longer than this for records."""
 
@@ -98,6 +99,7 @@ class RemoteLeader:
     ) -> None:
         """`wrap` adds TLS or SASL to each connection."""
         self.node = node
+        self.leader_id = node.id
         self.wait_limit_ms: int | None = None
         self._broker_id = broker_id
         self._client_id = f"broker-{broker_id}-fetcher-{fetcher_index}"

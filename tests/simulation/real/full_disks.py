@@ -34,6 +34,8 @@ class FullDisks:
 
     def __init__(self, cluster, history):
         self.counts = Counter()
+        self.is_mixed = False
+        """Beside another release, a full leader keeps writing."""
         self.repertoire = Repertoire(stories=(*STORIES, *[FILL] * 2 * len(STORIES)), own={FILL: self._fill})
         self._cluster = cluster
         self._history = history
@@ -96,7 +98,7 @@ class FullDisks:
         if tp.topic in INTERNAL_TOPICS:
             if paused:
                 self._history.broken(Invariant.RESERVE, f"the replicas {paused} of {tp} are paused")
-        elif run.origin is AppendOrigin.CLIENT and was_full and run.size:
+        elif run.origin is AppendOrigin.CLIENT and was_full and run.size and not self.is_mixed:
             self._history.broken(Invariant.RESERVE, f"{tp} takes a producer's records on a full disk")
         return moved
 
