@@ -108,9 +108,9 @@ class ListenerSecurity:
         self._config = config
         self._sasl = sasl
         self.tls: dict[str, ListenerTls] = {}
+        """By the name of the listener."""
         self.on_tls: Callable[[], None] = lambda: None
         """Called when a listener has loaded its certificate."""
-        """By the name of the listener."""
 
     def transport(self, endpoint: Endpoint) -> TransportFactory:
         """Raises `ConfigError`."""
