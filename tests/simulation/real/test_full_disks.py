@@ -1,0 +1,141 @@
+"""Full disks on simulated brokers, whose free space the tests decide. Broker 4 is the controller."""
+
+import logging
+
+import pytest
+
+from odradek.broker.replication._health.backlog import Backlog
+from odradek.broker.replication.follower.fetcher import ReplicaFetcher
+from odradek.broker.replication.follower.leader_endpoint import RemoteLeader
+from odradek.network.protocol.errors import ErrorCode as E
+from tests.simulation.real import full_disks
+from tests.simulation.real.brokers import Cluster
+from tests.simulation.real.full_disks import RESERVE, FullDisks
+from tests.simulation.real.history import History
+from tests.simulation.real.scripted_site import CONFIG, TP, Site
+from tests.simulation.tiered.run import import_tiering
+from tests.support import wire
+
+FULL, TIGHT = RESERVE - 1, 2 * RESERVE
+PREFERRED = 0
+
+
+class Filling(Site):
+    def __init__(self, cluster):
+        super().__init__(cluster, cluster.patch)
+        self.disks = FullDisks(cluster, History(cluster.note))
+
+    def leave(self, free, *numbers, wait_ms=3_000):
+        for number in numbers:
+            for path in self.cluster.brokers[number].log_dirs:
+                self.disks.leave(path, free)
+        self.cluster.runtime.run_for(wait_ms)
+
+    def hold_back(self, *numbers):
+        """These followers send their notices, but fetch nothing."""
+        held = [self.cluster.brokers[each].server.replica_manager.partitions for each in numbers]
+        fetch = ReplicaFetcher._fetch
+        self.patch(ReplicaFetcher, "_fetch", lambda fetcher: fetcher._partitions not in held and fetch(fetcher))
+        self.cluster.runtime.run_for(300)
+        return held
+
+    def write(self, size=1, acks=1, **producer):
+        request = wire.produce_request(TP.topic, wire.batch([bytes(size)], **producer), acks=acks)
+        return self.ask(self.state.leader, request, 9).responses[0].partition_responses[0]
+
+
+@pytest.fixture
+def site(tmp_path, caplog):
+    import_tiering()
+    caplog.set_level(logging.CRITICAL)
+    with Cluster(0, tmp_path, 4, CONFIG | full_disks.CONFIG | {"replica.lag.time.max.ms": "30000"}) as cluster:
+        site = Filling(cluster)
+        site.begin(2, min_insync_replicas=2, segment_bytes=1 << 20)
+        yield site
+
+
+def test_a_lowered_min_isr_lets_the_only_replica_with_room_lead(site):
+    site.leave(FULL, 1, 2)
+    assert site.write().error_code == E.NOT_ENOUGH_REPLICAS
+    site.stop(2)
+    site.settle(1, 3)
+    site.configure("min.insync.replicas", "1")
+    site.wait(lambda: site.state.leader == 3)
+    site.produce(2)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_the_retry_of_a_stored_batch_is_acknowledged(site, restarts):
+    def write(sequence):
+        answer = site.write(acks=-1, producer_id=7, producer_epoch=0, base_sequence=sequence)
+        return answer.error_code, answer.base_offset
+
+    stored = [write(0), write(1)]
+    site.leave(FULL, 1, 2, 3)
+    if restarts:  # a snapshot has only the last batch
+        site.stop(1)
+        site.start(1)
+        site.settle(1, 2, 3)
+        site.elect(PREFERRED)
+    assert [write(0), write(1)] == stored == [(E.NONE, 2), (E.NONE, 3)]
+    assert write(2) == write(5) == (E.NOT_ENOUGH_REPLICAS, -1)
+
+
+def test_one_slow_follower_stops_no_producer_above_the_reserve(site):
+    site.leave(TIGHT, 1, 2, 3)
+    site.hold_back(3)
+    for _ in range(10):
+        assert site.write(RESERVE // 20).error_code == E.NONE
+        site.cluster.runtime.run_for(50)
+
+
+@pytest.mark.parametrize(("slow", "code"), [((3,), E.NONE), ((2, 3), E.NOT_ENOUGH_REPLICAS)])
+def test_a_backlog_does_not_make_each_append_visit_all_partitions(site, slow, code):
+    site.leave(TIGHT, *slow)
+    held, visits, measure = site.hold_back(*slow), [], Backlog._measure
+    site.write(RESERVE // 2)
+    site.patch(Backlog, "_measure", lambda *arguments: visits.append(1) or measure(*arguments))
+    request = wire.produce_request(TP.topic, wire.batch([b"v"]), acks=1)
+    responses = site.run(lambda client: [client.ask(1, request, 9) for _ in range(40)])
+    assert {each.responses[0].partition_responses[0].error_code for each in responses} == {code}
+    assert len(visits) < 20
+    held.clear()
+    site.cluster.runtime.run_for(400)
+    assert site.write().error_code == E.NONE
+
+
+def test_leadership_does_not_move_back_and_forth_beside_another_release(site):
+    send_notice = RemoteLeader.send_notice
+    site.patch(RemoteLeader, "send_notice", lambda *_: None)
+    site.disks.is_mixed = True
+    site.leave(FULL, 1)
+    site.settle(1, 2, 3)
+    site.elect(PREFERRED)
+    site.cluster.runtime.run_for(3_000)
+    assert (site.state.leader, site.write().error_code) == (1, E.NONE)
+
+    site.stop(2)  # for its upgrade
+    site.cluster.runtime.run_for(500)
+    site.patch(RemoteLeader, "send_notice", send_notice)
+    site.start(2)
+    site.settle(2, 3)
+
+
+@pytest.mark.parametrize("killed", [1, 2, 4])
+@pytest.mark.parametrize("after_ms", [1_200, 3_000])
+def test_nothing_remains_of_a_full_disk_after_a_crash(site, killed, after_ms):
+    site.leave(FULL, 1, wait_ms=after_ms)
+    site.kill(killed)
+    site.start(killed)
+    site.settle(2, 3)
+    site.produce(2)
+    site.leave(full_disks.ROOMY, 1)
+    site.check_whole(1, 2, 3)
+    assert not any(each.server.replica_manager.appender.guard for each in site.cluster.brokers.values())
+
+
+def test_a_paused_follower_of_an_idle_partition_joins_again(site):
+    site.leave(FULL, 3)
+    site.settle(1, 2)
+    site.leave(TIGHT, 3)
+    site.settle(1, 2, 3)
