@@ -127,4 +127,6 @@ def describe(code: int, message: str | None) -> str:
         cure = "; '.' and '_' count as the same: choose another name"
     if error is ErrorCode.INVALID_PARTITIONS and message and "too large" in message:
         cure = ""  # the broker's message has the remedy
+    if error is ErrorCode.NOT_ENOUGH_REPLICAS and message and "The disk of" in message:
+        cure = "; make room on it; `odradek log-dirs --replicas` shows the size of each replica"
     return f"{message or error.message} ({error.name}){cure}"

@@ -6,6 +6,7 @@ import ssl
 
 import pytest
 
+from odradek.broker.replication._leader_appender import DiskFullError
 from odradek.client.cures import describe, unreachable
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
@@ -39,3 +40,10 @@ def test_a_topic_that_a_command_names() -> None:
 
 def test_an_address_is_named_once():
     assert unreachable("a:1", OSError("a:1: closed by the peer")).count("a:1") == 1
+
+
+def test_a_full_disk_is_not_blamed_on_offline_brokers():
+    full = describe(ErrorCode.NOT_ENOUGH_REPLICAS, DiskFullError(1, "/data").message)
+    assert "make room" in full
+    assert "min.insync.replicas" not in full
+    assert "start the offline brokers" in describe(ErrorCode.NOT_ENOUGH_REPLICAS, None)
