@@ -52,8 +52,10 @@ def test_a_quorum_is_lost_and_comes_back(ensemble: Ensemble, tmp_path: Path) -> 
         odradek(cluster, "get-offsets --topic orders")
         records = odradek(cluster, "consume orders --from-beginning --max 2").out.splitlines()
         assert records == ["one away", "two away"]
-        refused = odradek(cluster, "topics create late --request-timeout-ms 5000", code=1)
-        assert refused.err.startswith("odradek: "), refused
+        refused = run("topics", "create", "late", "--request-timeout-ms", "5000", "-b", cluster.bootstrap)
+        warning, error = refused.err.splitlines()
+        assert "its outcome is unknown" in warning
+        assert (refused.code, error.startswith("odradek: ")) == (1, True), refused
         assert all(broker.process is not None and broker.process.is_running for broker in cluster.brokers)
 
         ensemble.start(0)  # two of three are a quorum again
