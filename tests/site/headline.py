@@ -37,6 +37,18 @@ def _machine(page):
     return machines.pop().replace("(R)", "")
 
 
+def _default_clients(page):
+    (_, ours, theirs), *_ = table(page, "What a cluster can carry")
+    yield "Records a second from one default librdkafka producer", ours, "", f"{_KAFKA}: {theirs}"
+    clients = [(name, cell.split(" / ")) for name, _, _, cell, *_ in table(page, "Latency") if "," not in name]
+    ours, theirs = (
+        sorted((float(re.sub("[>,]", "", cell[side])), f"{cell[side]} ms ({name})") for name, cell in clients)
+        for side in (0, 1)
+    )
+    usual, kafkas = (f"{median(ms for ms, _ in each):.0f} ms" for each in (ours, theirs))
+    yield "Latency at 1,000 records a second", usual, ours[-1][1], f"{_KAFKA}: {kafkas}, at worst {theirs[-1][1]}"
+
+
 def _waits(page):
     gains, case = {}, ""
     for title, _, _, one_broker, _, three_brokers in table(page, "What applications wait for"):
@@ -60,23 +72,13 @@ def _under_load(page):
         workloads, (ratio, name) = medians[0].partition("median of ")[2], worst[1].split()
         activity = next(text for part, text in _ACTIVITIES.items() if part in name)
         yield f"Raw rate, {title}, {workloads}", f"{medians[1]} of Kafka's", f"{ratio} ({activity})", _KAFKA
-    for title, (_, _, memory) in summaries.items():
-        yield f"Peak memory, {title}", memory[1], "", f"{_KAFKA}, 1 GB heap: {memory[-1]}"
-
-
-def _start_up(page):
-    rows = {name: cells for name, *cells in table(page, "Results: start-up")}
-    for name, title, kafka in (
-        ("memory, idle", "Idle memory, one process", f"{_KAFKA}, 1 GB heap"),
-        ("start to serving", "Start until serving", _KAFKA),
-    ):
-        unit, ours, theirs, *_ = rows[name]
-        yield title, f"{ours} {unit}", "", f"{kafka}: {theirs} {unit}"
+    _, _, memory = summaries["one process"]
+    yield "Peak memory of a process", memory[1], "", f"{_KAFKA}, 1 GB heap: {memory[-1]}"
 
 
 def headline(page):
     """Return the table, after a sentence that names the machine."""
-    rows = [*_waits(page), *_crash(page), *_under_load(page), *_start_up(page)]
+    rows = [*_default_clients(page), *_waits(page), *_crash(page), *_under_load(page)]
     return (
         f"These figures are from {_machine(page)}, which brokers and clients share.\n\n"
         "| | Odradek | Worst case | Compared with |\n|---|---|---|---|\n"
