@@ -37,7 +37,7 @@ OWN_FIELDS = {
         "remove_set_aside",
         "include_file_systems",
     ),
-    "DescribeLogDirsResult": ("file_system", "deleting_bytes"),
+    "DescribeLogDirsResult": ("file_system", "deleting_bytes", "reserved_bytes", "resumes_at_bytes"),
     "DescribeLogDirsResponse": (
         "remote_store",
         "remote_problem",
