@@ -20,6 +20,7 @@ def kept(name: str) -> Path:
 def go_module(module: str, version: str) -> Path:
     """A module as Go's own cache holds it: its tests are part of it, and nobody may write into it."""
     command = ["go", "mod", "download", "-json", f"{module}@{version}"]
+    cache_folder().mkdir(parents=True, exist_ok=True)
     done = subprocess.run(command, cwd=cache_folder(), stdout=subprocess.PIPE, check=True)
     return Path(json.loads(done.stdout)["Dir"])
 
