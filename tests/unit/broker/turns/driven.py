@@ -2,10 +2,13 @@
 
 import contextlib
 import struct
+import threading
 from collections.abc import Iterator
+from unittest import mock
 
 from benchmarks.request_path import DrivenConnection, running_broker, start_embedded
 from odradek.broker.assembly.inline_apis import inline_rule
+from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -13,6 +16,18 @@ from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRe
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.server.inline import InlineRule
 from tests.support.polling import eventually, is_readable
+
+
+class SerialActionQueue(ActionQueue):
+    """Any thread of the broker may take a deferred check. Here, `run` also waits for the checks that others took."""
+
+    def __init__(self):
+        super().__init__()
+        self._lock = threading.RLock()
+
+    def run(self):
+        with self._lock:
+            super().run()
 
 
 class Client:
@@ -76,9 +91,13 @@ class DrivenBroker:
         self.reader.turn([client.end for client in clients])
 
     def call(self, message, version):
+        """When this returns, the requests whose wait it has ended have their responses too."""
         self._admin.send(message, version)
         self.turn(self._admin)
-        return self._admin.response()
+        response = self._admin.response()
+        self.context.action_queue.run()
+        self.reader.writer.deliver_queued()
+        return response
 
     def create_topic(self, name, partitions=1):
         topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1)
@@ -115,6 +134,7 @@ def driven_broker(directory, settings=None, has_groups=True) -> Iterator[DrivenB
     zookeeper = start_embedded(directory)
     try:
         with (
+            mock.patch("odradek.broker.requests.context.ActionQueue", SerialActionQueue),
             running_broker(directory, zookeeper.connect, settings) as (server, _),
             contextlib.closing(DrivenBroker(server, has_groups)) as broker,
         ):
