@@ -50,13 +50,13 @@ def _default_clients(page):
 
 
 def _waits(page):
-    gains, case = {}, ""
-    for title, _, _, one_broker, _, three_brokers in table(page, "What applications wait for"):
+    gains, case = [], ""
+    for title, client, _, one_broker, _, three_brokers in table(page, "What applications wait for"):
         case = title or case
         if case.endswith(", ms"):
-            gains.setdefault(case.removesuffix(", ms"), []).extend([float(one_broker), float(three_brokers)])
-    for case, each in gains.items():
-        yield case, f"{median(each):.1f} times as fast", f"{min(each):.1f} times", f"The faster of {_KAFKA} and 4.4.0"
+            gains += [(float(each), case.removesuffix(", ms").lower(), client) for each in (one_broker, three_brokers)]
+    usual, worst = f"{median(gain for gain, *_ in gains):.1f} times as fast", "{} times ({}, {})".format(*min(gains))
+    yield "A transaction, or a new topic's first record", usual, worst, f"The faster of {_KAFKA} and 4.4.0"
 
 
 def _crash(page):

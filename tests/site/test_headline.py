@@ -16,7 +16,7 @@ def test_a_wait_counts_every_client_and_cluster():
         "# What applications wait for\n| Case |\n|---|\n"
         "| A call, ms | Java | | 9.0 | | 2.0 |\n| | aiokafka | | 3.0 | | 0.5 |\n| Errors | Java | 0 | | 0 | |\n"
     )
-    assert "| A call | 2.5 times as fast | 0.5 times |" in headline(waits + PUBLISHED)
+    assert "| 2.5 times as fast | 0.5 times (a call, aiokafka) |" in headline(waits + PUBLISHED)
 
 
 def test_the_latency_names_each_brokers_slowest_client():
