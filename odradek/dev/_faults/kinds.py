@@ -159,7 +159,7 @@ _COMMIT_REJECTED: Final = Kind(
     "a commit was rejected",
     "A commit of group {} failed with UNKNOWN_MEMBER_ID: the consumer had been removed, as after a long pause.",
     f"Commit after the processing, catch the commit's error, and keep polling. {_REPEATS} With transactions, send the "
-    f"offsets in the transaction. The consumer then rejoins. {_ASSIGNED_AGAIN}",
+    f"offsets in the transaction. A removed consumer rejoins its group. {_ASSIGNED_AGAIN}",
     _error("UNKNOWN_MEMBER_ID"),
 )
 _COMMIT_POSTPONED: Final = Kind(
