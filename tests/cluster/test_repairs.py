@@ -64,6 +64,8 @@ class Orders(Cluster):
 
     def consumer(self):
         settings = {"bootstrap.servers": self.bootstrap, "group.id": "readers", "enable.auto.commit": False}
+        # After a wrong checksum, librdkafka misreads the next batch's offset, and a reset would skip to the log's end.
+        settings["auto.offset.reset"] = "error"
         return contextlib.closing(Consumer({**settings, "check.crcs": True, "fetch.wait.max.ms": 50, **QUIET}))
 
     def read(self):
