@@ -38,8 +38,9 @@ def _machine(page):
 
 
 def _default_clients(page):
-    (_, ours, theirs), *_ = table(page, "What a cluster can carry")
-    yield "Records a second from one default librdkafka producer", ours, "", f"{_KAFKA}: {theirs}"
+    (_, ours, theirs), (_, our_worst, their_worst), *_ = table(page, "What a cluster can carry")
+    peer = f"{_KAFKA}: {theirs}, at worst {their_worst}"
+    yield "Records a second from one default librdkafka producer", ours, f"{our_worst} (slower cores)", peer
     clients = [(name, cell.split(" / ")) for name, _, _, cell, *_ in table(page, "Latency") if "," not in name]
     ours, theirs = (
         sorted((float(re.sub("[>,]", "", cell[side])), f"{cell[side]} ms ({name})") for name, cell in clients)
