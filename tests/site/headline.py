@@ -56,7 +56,8 @@ def _waits(page):
         case = title or case
         if case.endswith(", ms"):
             gains += [(float(each), case.removesuffix(", ms").lower(), client) for each in (one_broker, three_brokers)]
-    usual, worst = f"{median(gain for gain, *_ in gains):.1f} times as fast", "{} times ({}, {})".format(*min(gains))
+    least, case, client = min(gains)
+    usual, worst = f"{median(gain for gain, *_ in gains):.1f} times as fast", f"{least} times ({case}, {client})"
     yield "A transaction, or a new topic's first record", usual, worst, f"The faster of {_KAFKA} and 4.4.0"
 
 
