@@ -33,6 +33,8 @@ STOPS_RELEASE = "88e100b"
 MACHINES_RELEASE = "bee8153"
 # The first with `.odradek_session`.
 SESSIONS_RELEASE = "11d0706"
+# The first that reads ahead and keeps a reserve on its disks. It adds no format.
+RESERVE_RELEASE = "8bb7b05"
 RELEASES = [
     JAVA_RELEASE,
     EMBEDDED_RELEASE,
@@ -42,6 +44,7 @@ RELEASES = [
     STOPS_RELEASE,
     MACHINES_RELEASE,
     SESSIONS_RELEASE,
+    RESERVE_RELEASE,
 ]
 FIXTURES = GOLDEN / "releases"
 
