@@ -50,8 +50,6 @@ _MARKER = (
     "kafka(brokers=1, config={}, security='PLAINTEXT'): the cluster that `kafka` and `kafka_topic` (default: one "
     "broker) or `kafka_cluster` (default: three) provide in this test"
 )
-# So much of a broker's log goes into the report of a failed test, from its end.
-_REPORT_BYTES = 32_768
 _NAME_LENGTH = 200
 _CLUSTERS = pytest.StashKey["dict[int, _Watched]"]()
 _DEFAULT_CLUSTER: pytest.StashKey[Cluster] = pytest.StashKey()
@@ -102,6 +100,7 @@ class _Watched(NamedTuple):
 
     cluster: Cluster
     starts: dict[Path, int]
+    folders: pytest.TempPathFactory
 
 
 class _Changes:
@@ -334,7 +333,7 @@ def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
             else:
                 stack.callback(cluster.stop)
         stash[_CHANGES].follow(cluster, outages=True)
-        with _Reported(request.config, cluster, from_now=was_running):
+        with _Reported(request, cluster, from_now=was_running):
             yield cluster
 
 
@@ -395,7 +394,7 @@ def kafka_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     options = _cluster_options(request.config)
     cluster = Cluster(settings.brokers, dict(settings.config), security=settings.security, **options)
     request.config.stash[_CHANGES].follow(cluster, outages=False)
-    with cluster, _Reported(request.config, cluster, from_now=False):
+    with cluster, _Reported(request, cluster, from_now=False):
         yield cluster
 
 
@@ -489,13 +488,14 @@ def _report_faults(item: pytest.Item, report: pytest.TestReport) -> None:
 class _Reported:
     """Within the block the cluster's logs belong to the reports of tests that fail."""
 
-    def __init__(self, config: pytest.Config, cluster: Cluster, *, from_now: bool) -> None:
-        self._clusters = config.stash[_CLUSTERS]
+    def __init__(self, request: pytest.FixtureRequest, cluster: Cluster, *, from_now: bool) -> None:
+        self._clusters = request.config.stash[_CLUSTERS]
+        self._folders = request.getfixturevalue("tmp_path_factory")
         self._cluster = cluster
         self._from_now = from_now
 
     def __enter__(self) -> None:
-        watched = _Watched(self._cluster, {})
+        watched = _Watched(self._cluster, {}, self._folders)
         self._clusters[id(self._cluster)] = watched
         if self._from_now:
             _begin(watched)
@@ -519,11 +519,34 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     if report.when == "call" and not item.stash.get(_IS_IN_BODY, False):
         _report_faults(item, report)
     if report.failed:
-        for watched in item.config.stash[_CLUSTERS].values():
-            for name, path in _logs(watched.cluster).items():
-                if text := _since(path, watched.starts.get(path, 0)):
-                    report.sections.append((f"log of {name}", text))
-            _begin(watched)
+        report.sections += _log_sections(item.config)
+
+
+def _log_sections(config: pytest.Config) -> list[tuple[str, str]]:
+    """An excerpt of each log that has grown. A cluster's files end with it, so the test's part is copied."""
+    from odradek._log_excerpts import excerpt
+
+    grown = [
+        (name, path, watched)
+        for watched in config.stash[_CLUSTERS].values()
+        for name, path in _logs(watched.cluster).items()
+        if path.exists() and path.stat().st_size > watched.starts.get(path, 0)
+    ]
+    sections = []
+    for name, path, watched in grown:
+        lines, start = [], watched.starts.get(path, 0)
+        with contextlib.suppress(OSError), path.open("rb") as file:
+            file.seek(start)
+            lines = excerpt((each.decode("utf-8", "replace") for each in file), len(grown))
+            watched.starts[path] = file.tell()
+            if not config.getoption("kafka_chaos_plan"):  # the files of a rerun are removed before its report is shown
+                copy = watched.folders.mktemp("kafka-log") / f"{path.parent.name}.log"
+                file.seek(start)
+                with copy.open("wb") as target:
+                    target.writelines(file)
+                lines.append(f"The full log of this test: {copy}")
+        sections.append((f"log of {name}", "\n".join(lines)))
+    return sections
 
 
 def _begin(watched: _Watched) -> None:
@@ -539,13 +562,3 @@ def _logs(cluster: Cluster) -> dict[str, Path]:
         return {}
     brokers = {f"Kafka broker {broker}": cluster.log_file(broker) for broker in range(cluster.brokers)}
     return brokers | {"the schema registry": registry_log(cluster.log_file(0).parent.parent)}
-
-
-def _since(path: Path, start: int) -> str:
-    try:
-        with path.open("rb") as file:
-            end = file.seek(0, 2)
-            file.seek(max(start, end - _REPORT_BYTES))
-            return file.read().decode("utf-8", "replace")
-    except OSError:
-        return ""

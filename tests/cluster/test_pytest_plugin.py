@@ -198,6 +198,22 @@ def test_failing(kafka):
     assert "1 failed, 1 passed" in shown
 
 
+@pytest.mark.parametrize("fixture", ["kafka", "kafka_cluster"])
+def test_the_report_of_a_consumer_is_short_and_names_the_full_log(project: Path, fixture: str) -> None:
+    source = f"""{ROUND_TRIP}
+def test_failing({fixture}):
+    {fixture}.create_topic("orders")
+    round_trip({fixture}.bootstrap_servers, "orders")
+    assert False
+"""
+    shown = run_pytest(project, source, f"--basetemp={project / 'kept'}", passes=False)
+    assert len(shown.splitlines()) < 60, shown
+    assert "__consumer_offsets" not in shown
+    logs = [Path(line.partition(": ")[2]) for line in shown.splitlines() if line.startswith("The full log")]
+    assert len(logs) == (1 if fixture == "kafka" else 3)
+    assert all("__consumer_offsets-49" in each.read_text() for each in logs)
+
+
 def test_nothing_is_imported_when_unused(project: Path) -> None:
     source = """
 import sys
