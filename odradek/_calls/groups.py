@@ -6,6 +6,7 @@ import contextlib
 import warnings
 from collections.abc import Callable, Mapping
 
+from odradek._calls.advice import for_python
 from odradek._calls.fault import Fault
 from odradek._calls.records import TimedCall, offsets_of
 from odradek._calls.waiting import blocks_a_loop, is_abandoned
@@ -45,7 +46,7 @@ class GroupWatch(TimedCall):
                 self._client.topic(topic)
                 found = self._offsets(view(self._client, self._group))
             except (CommandError, OSError, ApiError) as error:
-                raise ClusterError(f"group {self._group}, topic {topic}: {error}") from None
+                raise ClusterError(f"group {self._group}, topic {topic}: {for_python(str(error))}") from None
         return {each.partition: offset for each, offset in sorted(found.items()) if each.topic == topic}
 
     def wait_for_assignment(self, members: int, fetch_counter: Callable[[str, int, str], Fault]) -> None:
@@ -112,7 +113,7 @@ class GroupWatch(TimedCall):
                 try:
                     reason = obstacle()
                 except (CommandError, OSError, ApiError) as error:
-                    reason = str(error)
+                    reason = for_python(str(error))
                 if reason is None:
                     return
                 if not self._left_ms():

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import TypeVar
 
+from odradek._calls.advice import for_python
 from odradek._calls.values import Record
 from odradek._calls.waiting import is_abandoned
 from odradek.client._fetcher import Fetcher, FetchError, FetchSettings
@@ -154,7 +155,7 @@ class Exchange(TimedCall):
         if _is_unknown_topic(cause):
             reason = "the topic does not exist"
         else:
-            reason = describe(cause.code, None) if isinstance(cause, ApiError) else str(error)
+            reason = for_python(describe(cause.code, None) if isinstance(cause, ApiError) else str(error))
         if _may_pass(cause) and not self._left_ms():
             return self._timeout(f"{progress}; {reason}")
         return ClusterError(f"topic {self._topic}: {progress}; {reason}")
