@@ -17,6 +17,10 @@ def main() -> None:
 
     if problem := unsupported_platform():
         sys.exit(f"odradek: {problem}")
+    if sys.argv[1:2] == ["_template"]:
+        from odradek.cli._services.template import run_template
+
+        run_template(int(sys.argv[2]))
     from odradek.dev.parent import end_with_parent
 
     is_child = end_with_parent()

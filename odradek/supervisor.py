@@ -13,16 +13,18 @@ import secrets
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import threading
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from odradek._calls.advice import for_python
+from odradek.dev._program import ODRADEK
+from odradek.dev._template.fork import Fork
+from odradek.dev._template.owner import TEMPLATE
 from odradek.errors import ClusterError, unsupported_platform
 
-_MAIN = os.path.join(os.path.dirname(os.path.abspath(__file__)), "__main__.py")
 _HOST = "127.0.0.1"
 _TOKEN = "ODRADEK_CONTROL_TOKEN"
 # The supervisor stops a cluster in seconds; the last resort against one that hangs.
@@ -79,7 +81,7 @@ class Connection:
             raise ClusterError(f"the cluster's supervisor does not respond: {error}") from error
         answer = json.loads(line)
         if "error" in answer:
-            raise ClusterError(answer["error"])
+            raise ClusterError(for_python(answer["error"]))
         return answer["ok"]
 
     def _answer_to(self, call: str) -> bytearray:
@@ -117,16 +119,12 @@ class SupervisorProcess:
         token = secrets.token_hex(16)
         self._owner = os.getpid()
         self._errors = tempfile.TemporaryFile()  # noqa: SIM115 (for as long as the process)
-        self._process = subprocess.Popen(
-            [sys.executable, "-P", _MAIN, "dev", "--control", *arguments],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=self._errors,
-            env={**os.environ, _TOKEN: token},
-            start_new_session=True,
-        )
-        assert self._process.stdout is not None
-        with self._process.stdout as output:
+        reader, writer = os.pipe()
+        with open(reader, "rb") as output:
+            try:
+                self._process = _launch(arguments, token, writer, self._errors.fileno())
+            finally:
+                os.close(writer)
             line = output.readline()
         if not line:
             self._process.wait()
@@ -143,7 +141,7 @@ class SupervisorProcess:
     def errors(self) -> str:
         """What it has said of what went wrong."""
         self._errors.seek(0)
-        return self._errors.read().decode("utf-8", "replace").strip()
+        return for_python(self._errors.read().decode("utf-8", "replace").strip())
 
     def stop(self) -> None:
         """End the cluster; everything has ended when this returns. A forked process leaves it to its parent."""
@@ -161,4 +159,15 @@ class SupervisorProcess:
     def leave(self) -> None:
         """Let it run for as long as somebody else is connected to it."""
         self._errors.close()
-        self._process.returncode = 0  # no warning that it still runs
+        if isinstance(self._process, Fork):
+            self._process.leave()
+        else:
+            self._process.returncode = 0  # no warning that it still runs
+
+
+def _launch(arguments: Sequence[str], token: str, output: int, errors: int) -> Fork | subprocess.Popen[bytes]:
+    command, environment = [*ODRADEK, "dev", "--control", *arguments], {**os.environ, _TOKEN: token}
+    TEMPLATE.prepare()
+    return TEMPLATE.fork(command, environment, {1: output, 2: errors}, is_supervisor=True) or subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=output, stderr=errors, env=environment, start_new_session=True
+    )

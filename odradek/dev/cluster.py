@@ -14,7 +14,7 @@ from odradek.broker.http.inherited import LISTENER_FD
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.dev.private_files import write_private
-from odradek.dev.processes import ODRADEK, ManagedProcess, is_listening
+from odradek.dev.processes import ODRADEK, ManagedProcess, _Server, is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import Clock
@@ -104,7 +104,7 @@ class DevBroker:
             self._control.settimeout(_ANSWER_TIMEOUT_S)
             command = ["_dev-server", str(self._config), self._log_level, str(self._faults), str(theirs.fileno())]
             inherited.append(theirs)
-        self.process = ManagedProcess(
+        self.process = _Server(
             f"broker {self.broker_id}",
             [*ODRADEK, *command],
             self.log_file,

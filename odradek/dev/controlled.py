@@ -11,6 +11,7 @@ import click
 from odradek.client.errors import CommandError
 from odradek.dev._channel import publish
 from odradek.dev._steering import Steering
+from odradek.dev._template.owner import TEMPLATE
 from odradek.dev.control import FIRST_CONNECTION_MS, ControlServer
 from odradek.dev.stop_request import StopRequest
 from odradek.dev.supervisor import Plan, Supervisor
@@ -37,6 +38,7 @@ class ControlledCluster:
 
     def run(self) -> None:
         """Print where it listens, start the cluster, serve."""
+        TEMPLATE.adopt()
         click.echo(json.dumps({"port": self._server.port}))
         try:
             self._start()

@@ -7,18 +7,19 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from odradek.client.errors import CommandError
+from odradek.dev import _program
+from odradek.dev._template.fork import Fork
+from odradek.dev._template.owner import TEMPLATE, Template
 from odradek.dev.parent import tie
 from odradek.network.addresses import check_wildcard
 from odradek.timer.chance import SystemChance
 from odradek.timer.plurals import counted
 
-# The command line as a program of its own: by file name, so that a child runs this copy of Odradek.
-ODRADEK = (sys.executable, "-P", str(Path(__file__).absolute().parents[1] / "__main__.py"))
+ODRADEK = _program.ODRADEK
 # Longer than a broker's controlled shutdown; then the process is killed.
 STOP_TIMEOUT_S = 30.0
 
@@ -28,6 +29,8 @@ class ManagedProcess:
 
     Standard output and error go to ``log_file``, or with ``shares_output`` to those of this process.
     """
+
+    _template: Template | None = None
 
     def __init__(
         self,
@@ -46,14 +49,16 @@ class ManagedProcess:
         self.log_file = log_file
         log_file.parent.mkdir(parents=True, exist_ok=True)
         tie_environment, inherited = tie() if tied else ({}, ())
-        environment = {**tie_environment, **(environment or {})}
+        environment = {**os.environ, **tie_environment, **(environment or {})}
         with log_file.open("ab") as output:
-            self._process = subprocess.Popen(
+            numbered = {1: output.fileno(), 2: output.fileno()} | {each: each for each in descriptors}
+            fork = self._template.fork(command, environment, numbered, directory) if self._template else None
+            self._process: Fork | subprocess.Popen[bytes] = fork or subprocess.Popen(
                 command,
                 stdin=subprocess.DEVNULL,
                 stdout=None if shares_output else output,
                 stderr=None if shares_output else subprocess.STDOUT,
-                env={**os.environ, **environment},
+                env=environment,
                 pass_fds=(*inherited, *descriptors),
                 cwd=directory,
                 start_new_session=True,
@@ -108,6 +113,12 @@ class ManagedProcess:
                 file.seek(max(0, size - 16_384))
                 return "\n".join(file.read().decode("utf-8", "replace").splitlines()[-lines:])
         return ""
+
+
+class _Server(ManagedProcess):
+    """A server with a log file. It is forked, and then always tied, if this process has a suitable template."""
+
+    _template = TEMPLATE
 
 
 # Below the range from which systems take the ports of outgoing connections: one of those could be in use again

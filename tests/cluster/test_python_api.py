@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -211,6 +213,31 @@ def test_data_is_kept_where_it_shall_be(tmp_path: Path) -> None:
 def test_a_cluster_that_cannot_start_says_why(arguments: dict[str, object], reason: str) -> None:
     with pytest.raises(ClusterError, match=reason):
         Cluster(**arguments).start()  # type: ignore[arg-type]
+
+
+def test_errors_advise_arguments(tmp_path: Path) -> None:
+    def error_of(call: Callable[[], object]) -> str:
+        with pytest.raises(ClusterError) as raised:
+            call()
+        assert not re.search(r"(^|\W)--\w|`odradek", str(raised.value))
+        return str(raised.value)
+
+    with Cluster(brokers=2, data_dir=tmp_path / "data") as cluster:
+        cluster.create_topic("t")
+        assert "delete_topic()" in error_of(lambda: cluster.create_topic("t"))
+        assert "smaller replication_factor" in error_of(lambda: cluster.create_topic("u", replication_factor=3))
+        assert "INVALID_CONFIG" in error_of(lambda: cluster.create_topic("u", config={"unknown": 1}))
+        assert "port=0" in error_of(Cluster(port=int(cluster.bootstrap_servers.rpartition(":")[2])).start)
+    (tmp_path / "file").touch()
+    assert "start with brokers=2, or choose another data_dir" in error_of(Cluster(data_dir=tmp_path / "data").start)
+    assert "for data_dir" in error_of(Cluster(data_dir=tmp_path / "file").start)
+    assert error_of(Cluster(data_dir=tmp_path / "file" / "data").start).startswith("data_dir ")
+    assert "for brokers" in error_of(Cluster(brokers=33).start)
+    assert "for port" in error_of(Cluster(port=70_000).start)
+    assert "port=65535" in error_of(Cluster(brokers=2, port=65_535).start)
+    assert "for log_level" in error_of(Cluster(log_level="LOUD").start)
+    assert "empty key" in error_of(Cluster(config={"": 1}).start)
+    assert "for timeout" in error_of(lambda: Cluster().start(timeout=1e30))
 
 
 def test_a_process_of_many_threads_may_start_it() -> None:

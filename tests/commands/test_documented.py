@@ -21,6 +21,7 @@ SHORT_FORMS = {
     "benchmarks.cold_start": ["--quick --rounds 1"],
     "benchmarks.command_line": [ONE_ROUND],
     "benchmarks.crash": ["--targets odradek --roles leader"],
+    "benchmarks.fresh_clusters": ["--quick --group"],
     "benchmarks.interpreters": [ONE_ROUND],
     "benchmarks.lost_machine": ["--roles follower"],
     "benchmarks.ordinary": ["--quick --sides odradek --clients librdkafka"],

@@ -10,9 +10,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
+from odradek.dev._template.owner import TEMPLATE
 from odradek.dev.cluster import small_cluster_settings
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ManagedProcess, free_ports, is_listening
+from odradek.dev.processes import ODRADEK, ManagedProcess, _Server, free_ports, is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock
@@ -60,6 +61,13 @@ def python_environment() -> dict[str, str]:
     """So that child Pythons import this checkout, installed or not."""
     path = os.environ.get("PYTHONPATH")
     return {"PYTHONPATH": f"{ROOT}{os.pathsep}{path}" if path else str(ROOT)}
+
+
+def use_template() -> bool:
+    """Under pytest, servers are forked. Benchmarks start programs, whose start and memory are those that users see."""
+    if tiers.running is not None:
+        TEMPLATE.prepare()
+    return tiers.running is not None
 
 
 def small_kafka(properties: Path) -> list[str]:
@@ -130,13 +138,18 @@ class Broker:
         # Kafka 3.9 has no share coordinator, and would describe its settings as unknown configs.
         keys = [key for key in self.settings if self.kind != "kafka" or not key.startswith("share.coordinator.")]
         properties.write_text("".join(f"{key}={self.settings[key]}\n" for key in keys))
+        name = f"{self.kind} broker {self.broker_id}"
+        is_plain = (self.kind, self.python, self.tree, self.prefix) == ("odradek", sys.executable, ROOT, [])
+        if is_plain and not self.environment and use_template():
+            command = [*ODRADEK, "server", "--config", str(properties)]
+            self.process = _Server(name, command, self.log_file, directory=ROOT)
+            return
         if self.kind == "kafka":
             command = self.kafka_command(properties)
         else:
             is_first_release = (self.tree / "broker").is_dir() and not (self.tree / "odradek").is_dir()
             module = "broker" if is_first_release else "odradek"
             command = [self.python, "-m", module, "server", "--config", str(properties)]
-        name = f"{self.kind} broker {self.broker_id}"
         environment = {**python_environment(), **self.environment}
         self.process = ManagedProcess(
             name, [*self.prefix, *command], self.log_file, environment=environment, directory=self.tree

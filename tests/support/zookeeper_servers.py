@@ -11,6 +11,7 @@ import pytest
 from odradek.dev.processes import free_ports
 from odradek.dev.zookeeper import EmbeddedZooKeeper, ZooKeeperServer
 from odradek.timer.clock import SystemClock
+from tests.support.cluster import use_template
 from tests.support.polling import TIMEOUT_S
 
 ZooKeeperKind = Literal["embedded", "java"]
@@ -31,6 +32,7 @@ def zookeeper_server(kind: ZooKeeperKind, directory: Path, port: int) -> Embedde
     """A server that keeps its data in ``directory`` and has been started, ready or not."""
     if kind == "java":
         return ZooKeeperServer(directory, port)
+    use_template()
     return EmbeddedZooKeeper(directory / "data", port, directory.with_suffix(".log"))
 
 

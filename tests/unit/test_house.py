@@ -71,7 +71,7 @@ ORDERS = {
         _terminal _connection _services _schemas _replicas _logs _admin _groups _records _remote completion spark main
         _kafka_tools reference_page rolling wait
     """,
-    "odradek._calls": "values started waiting fault records groups",
+    "odradek._calls": "advice values started waiting fault records groups",
     "odradek._chaos": """
         settings attempts clusters injections bodies search texts commands planned watchdog sessions seeds plugin
     """,
@@ -90,6 +90,7 @@ PRIVATE = {
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
     "timer/executor.py: sys._current_frames",
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
+    "odradek/dev/_template/serving.py: os._exit",  # unloading the modules would only delay the end
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
     "spark_jobs/_pyspark/update_mode.py: writer._jwrite",  # nor to a stream's output mode
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session

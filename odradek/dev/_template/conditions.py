@@ -1,0 +1,52 @@
+"""What a fork would take over from the template's start, where a new program takes it from its parent now."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import site
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+
+from odradek.dev.parent import uses_pipe
+
+SWITCH = "ODRADEK_NO_TEMPLATE"
+READ_AT_START = (
+    *("PYTHON", "_PYTHON", "__PYVENV", "HOME", "TMPDIR", "TZ", "LANG", "LC_", "LOCPATH"),  # by the interpreter
+    *("LD_", "GLIBC_", "MALLOC_", "OPENSSL_", "SSL", "FAKETIME"),  # by C libraries
+    *("COVERAGE_", "COV_CORE_", "SETUPTOOLS_"),  # by .pth files
+    *("ODRADEK_NO_", "CRAMJAM_"),  # by imports
+)
+"""The beginnings of variables' names. A fork gets the current value of every other variable."""
+_OF_STATUS = (b"Umask", b"Uid", b"Gid", b"Groups", b"Cap", b"NoNewPrivs", b"Seccomp", b"Cpus_allowed")
+_THREAD = Path("/proc/thread-self")
+
+
+def may_fork(environment: Mapping[str, str]) -> bool:
+    """Only on Linux: the system libraries of macOS do not survive a fork."""
+    return not uses_pipe() and environment.get(SWITCH, "") in ("", "0")
+
+
+def conditions(environment: Mapping[str, str]) -> object:
+    """Equal values mean that a fork equals a program that this thread starts with `environment`. Raises OSError."""
+    path = environment.get("PYTHONPATH")
+    return (
+        sys.executable,
+        {name: value for name, value in environment.items() if name.startswith(READ_AT_START)},
+        [os.path.abspath(each) for each in path.split(os.pathsep)] if path else [],
+        _installations(),
+        [line for line in (_THREAD / "status").read_bytes().splitlines() if line.startswith(_OF_STATUS)],
+        [(_THREAD / name).read_bytes() for name in ("limits", "cgroup")],
+        [os.readlink(_THREAD / "ns" / name) for name in ("mnt", "net", "user")],
+        os.getpriority(os.PRIO_PROCESS, 0),
+    )
+
+
+def _installations() -> set[str]:
+    """The installed packages with their versions, and the files that extend the interpreter's path."""
+    names = set()
+    for folder in (*site.getsitepackages(), site.getusersitepackages()):
+        with contextlib.suppress(OSError):
+            names.update(os.listdir(folder))
+    return {name for name in names if name.endswith((".dist-info", ".pth"))}
