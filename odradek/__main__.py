@@ -35,6 +35,8 @@ def main() -> None:
     from odradek.cli.main import main as run
 
     run()
+    if sys.argv[1:3] == ["dev", "--control"]:
+        os._exit(0)  # its owner waits for it, and unloading the modules would take longer than the stop
 
 
 if __name__ == "__main__":

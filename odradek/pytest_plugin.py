@@ -100,7 +100,8 @@ class _Watched(NamedTuple):
 
     cluster: Cluster
     starts: dict[Path, int]
-    folders: pytest.TempPathFactory
+    folders: pytest.TempPathFactory | None
+    """For copies of the logs."""
 
 
 class _Changes:
@@ -490,7 +491,9 @@ class _Reported:
 
     def __init__(self, request: pytest.FixtureRequest, cluster: Cluster, *, from_now: bool) -> None:
         self._clusters = request.config.stash[_CLUSTERS]
-        self._folders = request.getfixturevalue("tmp_path_factory")
+        # The files of a rerun of chaos are removed before its report is shown.
+        keeps = request.config.pluginmanager.has_plugin("tmpdir") and not request.config.getoption("kafka_chaos_plan")
+        self._folders = request.getfixturevalue("tmp_path_factory") if keeps else None
         self._cluster = cluster
         self._from_now = from_now
 
@@ -539,7 +542,7 @@ def _log_sections(config: pytest.Config) -> list[tuple[str, str]]:
             file.seek(start)
             lines = excerpt((each.decode("utf-8", "replace") for each in file), len(grown))
             watched.starts[path] = file.tell()
-            if not config.getoption("kafka_chaos_plan"):  # the files of a rerun are removed before its report is shown
+            if watched.folders is not None:
                 copy = watched.folders.mktemp("kafka-log") / f"{path.parent.name}.log"
                 file.seek(start)
                 with copy.open("wb") as target:

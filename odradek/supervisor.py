@@ -13,6 +13,7 @@ import secrets
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import threading
 from collections.abc import Sequence
@@ -166,7 +167,8 @@ class SupervisorProcess:
 
 
 def _launch(arguments: Sequence[str], token: str, output: int, errors: int) -> Fork | subprocess.Popen[bytes]:
-    command, environment = [*ODRADEK, "dev", "--control", *arguments], {**os.environ, _TOKEN: token}
+    command = [sys.executable, *ODRADEK[1:], "dev", "--control", *arguments]  # `sys.executable` may have changed
+    environment = {**os.environ, _TOKEN: token}
     TEMPLATE.prepare()
     return TEMPLATE.fork(command, environment, {1: output, 2: errors}, is_supervisor=True) or subprocess.Popen(
         command, stdin=subprocess.DEVNULL, stdout=output, stderr=errors, env=environment, start_new_session=True

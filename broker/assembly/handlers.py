@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import functools
 import importlib
 import pkgutil
 
 from odradek.broker import api
 
 
+@functools.cache
 def import_handlers() -> None:
     """Import every module of `broker.api`, and with it fill the handler table."""
     for module in pkgutil.iter_modules(api.__path__):

@@ -23,7 +23,8 @@ from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import pause
 from odradek.timer.plurals import counted
 
-_LOOK_MS = 20
+_LOOK_MS = (2, 20)
+"""The bounds of the pause between two looks, which grows with the wait."""
 _READ_COMMITTED = 1
 _FIRST_FETCH_MS = 3_000
 """A consumer may never fetch, because it has paused its partitions."""
@@ -39,6 +40,7 @@ class GroupWatch(TimedCall):
             raise TypeError(f"the group must be a str, not {type(group).__name__}")
         super().__init__(settings, timeout_s)
         self._group = group
+        self._began_ms = self._clock.monotonic_ms()
 
     def committed(self, topic: str) -> dict[int, int]:
         with self._client:
@@ -80,7 +82,7 @@ class GroupWatch(TimedCall):
                 stack.callback(counters[each].remove)
             give_up_ms, idle = max(0, self._left_ms() - _FIRST_FETCH_MS), list(counters)
             while (idle := [each for each in idle if not counters[each].hits]) and self._left_ms() > give_up_ms:
-                pause(self._clock, _LOOK_MS)
+                self._pause()
         if idle and not is_abandoned():
             problem = f"group {self._group}: no member has fetched from {idle[0][0]}-{idle[0][1]}"
             if blocks_a_loop():
@@ -118,7 +120,11 @@ class GroupWatch(TimedCall):
                     return
                 if not self._left_ms():
                     raise ClusterTimeoutError(f"group {self._group}: timed out after {self._timeout_s:g} s: {reason}")
-                pause(self._clock, _LOOK_MS)
+                self._pause()
+
+    def _pause(self) -> None:
+        waited_ms = self._clock.monotonic_ms() - self._began_ms
+        pause(self._clock, min(max(waited_ms // 20, _LOOK_MS[0]), _LOOK_MS[1]))
 
     def _offsets(self, group: GroupView) -> dict[TopicPartition, int]:
         if group.is_share:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import selectors
 import signal
 import socket
 from collections.abc import Mapping, Sequence
@@ -127,6 +128,13 @@ class DevBroker:
                         raise CommandError(error)
                     return answer
         raise ConnectionError(f"broker {self.broker_id} has exited")
+
+    def _has_started(self, wait_ms: int) -> bool:
+        """Whether a new process has finished its start, or ended, within that time. Ask before any question."""
+        assert self._control is not None
+        with selectors.DefaultSelector() as selector:
+            selector.register(self._control, selectors.EVENT_READ)
+            return bool(selector.select(wait_ms / 1000))
 
     def _close_control(self) -> None:
         if self._control is not None:

@@ -42,7 +42,9 @@ class ControlledCluster:
         click.echo(json.dumps({"port": self._server.port}))
         try:
             self._start()
-            while self._is_wanted(_LOOK_MS):
+            wait_ms = 0  # requests have come during the start
+            while self._is_wanted(wait_ms):
+                wait_ms = _LOOK_MS
                 self._server.answer_all(self._answer)
                 if self._failure is None:
                     self._look()

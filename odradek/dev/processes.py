@@ -90,10 +90,13 @@ class ManagedProcess:
 
     def kill(self) -> None:
         """SIGKILL to it and to what it has started in its session, and reap it."""
+        self._send_kill()
+        self._process.wait()
+
+    def _send_kill(self) -> None:
         if self.is_running:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.SIGKILL)
-        self._process.wait()
 
     def stop(self, timeout_s: float = STOP_TIMEOUT_S) -> int:
         """SIGTERM, wait, and kill it when the time is over. Returns the exit code."""

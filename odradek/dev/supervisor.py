@@ -38,6 +38,8 @@ PLAINTEXT, *_, SECURE = PROTOCOLS
 # How long a broker may take that is started again: as long as it waits for the end of its old session, and a little.
 RESTART_TIMEOUT_MS = 60_000
 _LOOK_MS = 20
+_AGREEMENT_MS = 2
+"""Between two looks at brokers that have started, and only have to learn of each other."""
 
 _STORE_FOLDER = "remote-store"
 _TIERING_SWITCH, _STORE = "remote.log.storage.system.enable", "odradek.remote.store"
@@ -154,9 +156,10 @@ class Supervisor:
             self._start(broker)
 
         def serves() -> bool:
-            return (self._zookeeper is None or self._zookeeper.is_ready()) and self.cluster.serves()
+            have_started = all(each._has_started(_LOOK_MS) for each in self.cluster.brokers)
+            return (self._zookeeper is None or self._zookeeper.is_ready()) and have_started and self.cluster.serves()
 
-        self._wait(serves, goes_on, deadline_ms)
+        self._wait(serves, goes_on, deadline_ms, _AGREEMENT_MS)
         if self._security is not None and self._security.has_users and goes_on():
             from odradek.dev.users import make_users
 
@@ -168,14 +171,16 @@ class Supervisor:
                 ensure_topic(self.cluster, self._clock, topic, self._tell)
         return goes_on()
 
-    def _wait(self, condition: Callable[[], bool], goes_on: Callable[[], bool], deadline_ms: int) -> None:
+    def _wait(
+        self, condition: Callable[[], bool], goes_on: Callable[[], bool], deadline_ms: int, look_ms: int = _LOOK_MS
+    ) -> None:
         """Also no longer than the cluster is wanted. Raises CommandError."""
 
         def ready() -> bool:
             self.cluster.check()
             return not goes_on() or condition()
 
-        if not wait_until(ready, self._clock, max(0, deadline_ms - self._clock.monotonic_ms()), _LOOK_MS):
+        if not wait_until(ready, self._clock, max(0, deadline_ms - self._clock.monotonic_ms()), look_ms):
             limit_s = self._plan.ready_timeout_ms / 1000
             raise CommandError(f"the cluster did not start within {limit_s:g} s: {self.cluster.bootstrap}")
 
@@ -236,14 +241,13 @@ class Supervisor:
         cluster, zookeeper = self._cluster, self._zookeeper
         if self.registry is not None:
             self.registry.close()
+        if at_once:
+            for server in (*(cluster.brokers if cluster else ()), zookeeper):
+                if server is not None and server.process is not None:
+                    server.process._send_kill()
         if cluster is not None:
-            if at_once:
-                for broker in cluster.brokers:
-                    broker.kill()
             cluster.stop()
         if zookeeper is not None:
-            if at_once:
-                zookeeper.process.kill()
             zookeeper.stop()
 
     # ------------------------------------------------------------------ what ends by itself

@@ -214,6 +214,12 @@ def test_failing({fixture}):
     assert all("__consumer_offsets-49" in each.read_text() for each in logs)
 
 
+def test_a_report_without_temporary_directories(project: Path) -> None:
+    shown = run_pytest(project, "def test_failing(kafka_cluster): assert False", "-p", "no:tmpdir", passes=False)
+    assert "1 failed" in shown
+    assert "log of Kafka broker 2" in shown
+
+
 def test_nothing_is_imported_when_unused(project: Path) -> None:
     source = """
 import sys

@@ -235,8 +235,7 @@ def test_a_fork_of_the_program_leaves_its_template_alone():
 
 
 WATCHED_IMPORTS = """
-import os, random, sys
-from odradek.cli._services import server
+import os, random
 read = type(os.environ).__getitem__
 type(os.environ).__getitem__ = lambda self, name: (print(name), read(self, name))[1]
 os.urandom = os.getpid = os.getcwd = random._urandom = None

@@ -90,7 +90,8 @@ PRIVATE = {
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
     "timer/executor.py: sys._current_frames",
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
-    "odradek/dev/_template/serving.py: os._exit",  # unloading the modules would only delay the end
+    # Unloading the modules would only delay the end.
+    *(f"odradek/{path}: os._exit" for path in ("__main__.py", "dev/_template/serving.py")),
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
     "spark_jobs/_pyspark/update_mode.py: writer._jwrite",  # nor to a stream's output mode
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session

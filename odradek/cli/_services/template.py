@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import importlib
+import itertools
 
 from odradek.cli._services.server import _imports_for_a_broker
 from odradek.dev._template.serving import serve
+from odradek.network.protocol.api import API, ApiKey
 
 MODULES = """
     odradek.cli.main odradek.cli._services.dev odradek.cli._services.zookeeper odradek.dev.controlled
@@ -13,6 +15,15 @@ MODULES = """
     odradek._processes.count ctypes encodings.idna encodings.ascii encodings.utf_16_be
 """
 """What every cluster needs. An import may not open a file for good, start a thread or draw an id."""
+_VERSIONS = {
+    ApiKey.API_VERSIONS: (3, 4),
+    ApiKey.METADATA: (12, 13),
+    ApiKey.LEADER_AND_ISR: (7,),
+    ApiKey.UPDATE_METADATA: (8,),
+    ApiKey.ALLOCATE_PRODUCER_IDS: (0,),
+    ApiKey.FETCH: (17,),
+}
+"""What brokers and their supervisor send. Each process would otherwise compile these codecs."""
 
 
 def run_template(descriptor: int) -> None:
@@ -20,4 +31,11 @@ def run_template(descriptor: int) -> None:
     with _imports_for_a_broker():
         for name in MODULES.split():
             importlib.import_module(name)
+        _compile_codecs()
     serve(descriptor)
+
+
+def _compile_codecs() -> None:
+    for key, versions in _VERSIONS.items():
+        for kind, version in itertools.product((API[key].request, API[key].response), versions):
+            kind.decode(kind().encode(version), version)

@@ -40,7 +40,7 @@ _OF_MEMBERS: Final = frozenset(
 
 class DevServer(BrokerServer):
     """`directory` is the cluster's. Each line on the socket `control` is `[NUMBER, QUESTION, SUBJECT]`, and is
-    answered with `[NUMBER, ANSWER, ERROR]`."""
+    answered with `[NUMBER, ANSWER, ERROR]`. An answer with the number 0 says that the broker has started."""
 
     def __init__(self, directory: Path, control: int, config: KafkaConfig, must_stop: Callable[[], bool]) -> None:
         super().__init__(config, must_stop=must_stop, make_socket_server=self._with_gate)
@@ -54,6 +54,8 @@ class DevServer(BrokerServer):
 
     def startup(self) -> None:
         super().startup()
+        with contextlib.suppress(OSError):  # the supervisor may have gone
+            self._control.sendall(b"[0, null, null]\n")
         Worker("supervisor-questions", self._answer, self.clock).start()  # runs until the process exits
 
     def _active_faults(self) -> list[str]:

@@ -30,17 +30,22 @@ def may_fork(environment: Mapping[str, str]) -> bool:
 
 def conditions(environment: Mapping[str, str]) -> object:
     """Equal values mean that a fork equals a program that this thread starts with `environment`. Raises OSError."""
-    path = environment.get("PYTHONPATH")
+    search = environment.get("PYTHONPATH")
     return (
         sys.executable,
         {name: value for name, value in environment.items() if name.startswith(READ_AT_START)},
-        [os.path.abspath(each) for each in path.split(os.pathsep)] if path else [],
+        [os.path.abspath(each) for each in search.split(os.pathsep)] if search else [],
         _installations(),
         [line for line in (_THREAD / "status").read_bytes().splitlines() if line.startswith(_OF_STATUS)],
-        [(_THREAD / name).read_bytes() for name in ("limits", "cgroup")],
-        [os.readlink(_THREAD / "ns" / name) for name in ("mnt", "net", "user")],
+        [path.read_bytes() for path in _present("limits", "cgroup")],
+        [path.readlink() for path in _present("ns/mnt", "ns/net", "ns/user")],
         os.getpriority(os.PRIO_PROCESS, 0),
     )
+
+
+def _present(*names: str) -> list[Path]:
+    """A kernel or a sandbox may lack some of these files."""
+    return [_THREAD / name for name in names if os.path.lexists(_THREAD / name)]
 
 
 def _installations() -> set[str]:
