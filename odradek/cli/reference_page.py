@@ -91,6 +91,8 @@ VARIABLES = {
     "ODRADEK_DISK_CRITICAL": "`--disk-critical` of `cluster health`.",
     "ODRADEK_PROCESSES": "`--processes` of `server`, also in the image.",
     "ODRADEK_EXIT_CODES": "With `service`, `server` exits with 2 only if a restart cannot help.",
+    "ODRADEK_NO_EXTENSIONS": "With `1`, records are validated in Python instead of the C module.",
+    "ODRADEK_NO_TEMPLATE": "With `1`, `Cluster` and the pytest fixtures start each server as a program.",
     "ODRADEK_ZOOKEEPER_LIBS": "The directory of the jars for `odradek zookeeper --java`. Default: pyspark's.",
     "ODRADEK_JAR_DIR": "The directory for the Delta Lake, Iceberg and S3 jars that Spark jobs download.",
     "ODRADEK_MAVEN_REPOSITORY": "The URL of a mirror of Maven Central for those jars. It may contain a login.",

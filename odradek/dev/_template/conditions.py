@@ -16,7 +16,7 @@ READ_AT_START = (
     *("PYTHON", "_PYTHON", "__PYVENV", "HOME", "TMPDIR", "TZ", "LANG", "LC_", "LOCPATH"),  # by the interpreter
     *("LD_", "GLIBC_", "MALLOC_", "OPENSSL_", "SSL", "FAKETIME"),  # by C libraries
     *("COVERAGE_", "COV_CORE_", "SETUPTOOLS_"),  # by .pth files
-    *("ODRADEK_NO_", "CRAMJAM_"),  # by imports
+    *("ODRADEK_NO_EXTENSIONS", "CRAMJAM_"),  # by imports
 )
 """The beginnings of variables' names. A fork gets the current value of every other variable."""
 _OF_STATUS = (b"Umask", b"Uid", b"Gid", b"Groups", b"Cap", b"NoNewPrivs", b"Seccomp", b"Cpus_allowed")

@@ -17,7 +17,7 @@ from odradek.dev._template.channel import READY, STARTED, Order, read_report, se
 from odradek.dev._template.conditions import conditions, may_fork
 from odradek.dev._template.fork import Fork
 
-_INHERITED = "ODRADEK_TEMPLATE_FD"
+_INHERITED = "ODRADEK_PARENT_TEMPLATE"
 _ROOM = " " * 1024
 """A process can only overwrite its command line, so the template's has room for those of the servers."""
 _PATIENCE_S = 20.0
