@@ -48,7 +48,8 @@ def _some_of(known: Sequence[str]) -> Callable[[str], list[str]]:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
-    add("--sides", default="kafka,odradek", help="comma-separated: kafka, odradek, depth-N (this tree), or a commit")
+    sides = "comma-separated: kafka, odradek, a commit, or this tree with two-disks, memory-pool or depth-N"
+    add("--sides", default="kafka,odradek", help=sides)
     add("--parts", type=_some_of(_PARTS), default=_PARTS[:-1], help="comma-separated (all but duplicates)")
     add("--clients", type=_some_of(LIBRARIES), default=LIBRARIES, help=f"of the loads ({','.join(LIBRARIES)})")
     add("--only", default="", help="only rows whose name contains this text")

@@ -37,17 +37,19 @@ _SETTINGS = {
     "sasl.enabled.mechanisms": MECHANISM,
     f"listener.name.sasl_ssl.{MECHANISM.lower()}.sasl.jaas.config": jaas(MECHANISM),
 }
+_TWO_DISKS = Variant("two-disks")
+_MEMORY_POOL = Variant("memory-pool", settings={"queued.max.request.bytes": str(1 << 30)})
 
 
 def variant_named(name: str, directory: Path) -> Variant:
     """A commit is extracted below `directory`, and its C module is compiled. Raises ValueError."""
-    if known := {"kafka": KAFKA, "odradek": ODRADEK}.get(name):
+    if known := {each.name: each for each in (KAFKA, ODRADEK, _TWO_DISKS, _MEMORY_POOL)}.get(name):
         return known
     if depth := re.fullmatch(r"depth-(\d+)", name):
         return Variant(name, settings={"odradek.max.in.flight.writes.per.connection": depth[1]})
     lookup = ["git", "rev-parse", "--verify", f"{name}^{{commit}}"]
     if subprocess.run(lookup, cwd=ROOT, capture_output=True, check=False).returncode:
-        raise ValueError(f"the side {name!r} is not kafka, odradek, depth-N or a commit")
+        raise ValueError(f"the side {name!r} is not kafka, odradek, two-disks, memory-pool, depth-N or a commit")
     tree = source_of(name, Path(tempfile.mkdtemp(dir=directory)))
     if (tree / SOURCE).exists() and (failure := compile_walk(tree / SOURCE, tree / MODULE)):
         raise ValueError(f"the C module of {name} does not compile: {failure}")
@@ -70,6 +72,8 @@ class Side(Target):
         secure = [f"{HOST}:{port}" for port in free_ports(self._count)]
         for broker, address in zip(cluster.brokers, secure, strict=True):
             broker.settings["listeners"] += f",SASL_SSL://{address},BROKERS://{HOST}:{free_ports(1)[0]}"
+            if variant is _TWO_DISKS:
+                broker.settings["log.dirs"] += f",{broker.data}-2"
             run_from(broker, variant.tree)
         cluster.start()
         pids = [each.process.pid for each in cluster.brokers if each.process is not None]
