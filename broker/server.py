@@ -205,7 +205,7 @@ class BrokerServer:
 
         context.start_gate.close(scheduler)
         watch_disks(context, scheduler, self.socket_server, self.health)
-        keep_reserves(context, self.health)
+        keep_reserves(context, scheduler, self.health)
         self.socket_server.start()
         started.add("membership", self._departure.start_timer)
         started.add("socket server", self.socket_server.shutdown)

@@ -19,8 +19,10 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
+from odradek.log._directory.file_system import file_system_name
 from odradek.log._directory.log_dir import LogDir
-from odradek.log._directory.reserves import file_system_name
+from odradek.log._directory.reserves import Reserves
+from odradek.log.config import MAX_INT64
 from odradek.log.management._set_aside import remove_set_aside, set_aside_sizes
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import damage_of
@@ -65,7 +67,10 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     results = []
     for directory in broker.config.log_dirs:
         path = os.path.abspath(directory)
-        result = _space(disks[path]) if path in live else _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)
+        if path in live:
+            result = _space(disks[path], disks.reserves, with_inodes=call.request.include_file_systems)
+        else:
+            result = _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)
         if not result.error_code:
             result.topics = _topics(manager, by_directory.get(path, []), wanted, tiering)
             if call.request.include_file_systems:
@@ -128,7 +133,7 @@ def _add_damage(response: DescribeLogDirsResponse, logs: LogManager) -> None:
         ]
 
 
-def _space(directory: LogDir) -> DescribeLogDirsResult:
+def _space(directory: LogDir, reserves: Reserves, *, with_inodes: bool) -> DescribeLogDirsResult:
     """A directory that hangs has REQUEST_TIMED_OUT."""
     path = directory.path
     try:
@@ -136,8 +141,11 @@ def _space(directory: LogDir) -> DescribeLogDirsResult:
             return _failed(path, ErrorCode.REQUEST_TIMED_OUT)
     except OSError:
         return _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)
-    total, usable = space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize
-    return DescribeLogDirsResult(log_dir=path, total_bytes=total, usable_bytes=usable)
+    total, usable = space.f_blocks * space.f_frsize, reserves.usable_bytes(path, space)
+    result = DescribeLogDirsResult(log_dir=path, total_bytes=total, usable_bytes=usable)
+    if with_inodes and 0 <= space.f_favail <= space.f_files <= MAX_INT64:
+        result.total_inodes, result.usable_inodes = space.f_files, space.f_favail
+    return result
 
 
 def _file_system(directory: LogDir) -> str:

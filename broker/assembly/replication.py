@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek.broker.assembly._reserves import is_essential
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication._health.full_disks import FullDisks
@@ -160,6 +161,7 @@ def _connect_controller(manager: ReplicaManager, reporter: Reporter, scheduler: 
         scheduler,
         manager.clock,
         lambda: manager.controller_epoch,
+        is_essential,
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 
+from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._replica import events
 from odradek.broker.replication.partition import Partition
 from odradek.log._directory.admission import GO, HUNG_MS, REFUSE, WAIT, Admission, Use
@@ -86,6 +87,11 @@ class Availability:
 def admit(use: Use, log: PartitionLog) -> Admission:
     """Ask the directory of a log."""
     return log.env.disks[log.parent_dir].admit(use, log.topic_partition)
+
+
+def has_room(log: PartitionLog) -> bool:
+    """Whether a replica's disk takes more of its records. A coordinator's topic may use most of the reserve."""
+    return admit(Use.COORDINATE if log.topic_partition.topic in INTERNAL_TOPICS else Use.GROW, log) is GO
 
 
 def allowed_lag_ms(log: PartitionLog, lag_ms: int) -> int | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.metrics import ReplicaMetrics
@@ -50,6 +50,19 @@ class DiskFullError(ApiError):
         super().__init__(ErrorCode.NOT_ENOUGH_REPLICAS, message)
 
 
+class Guard(Protocol):
+    """Decides what fits while a replica's disk is nearly full: see `_health/full_disks.py`."""
+
+    def refusals(self, partition: Partition, run: Run) -> dict[Any, DiskFullError]:
+        """By sender, for the batches that a full disk keeps out. The others are about to be appended."""
+
+    def shortage(self, partition: Partition, earlier_bytes: int) -> DiskFullError | None:
+        """Why a producer's batch would not fit after `earlier_bytes`, although no disk that it needs is full."""
+
+    def has_room(self, partition: Partition, wake: Callable[[], None]) -> bool:
+        """Whether the shortage is over. If not, `wake` is called when it is worth asking again."""
+
+
 class _Write(NamedTuple):
     """Records for several partitions, whose results go to one callback. See `ReplicaManager.append_records`."""
 
@@ -67,8 +80,8 @@ class LeaderAppender:
     ) -> None:
         self._partitions = partitions
         self.availability = partitions.availability
-        self.guard: Callable[[Partition, Run], bool] | None = None
-        """It makes the appends while a replica's disk is nearly full. Lock-free: each append reads it once."""
+        self.guard: Guard | None = None
+        """None unless a replica's disk is nearly full. Lock-free: each use reads it once."""
         self._delayed = delayed
         self._metrics = metrics
         self._action_queue = action_queue
@@ -152,7 +165,10 @@ class LeaderAppender:
             partition = partition or self._partitions.get_or_raise(tp)
             if self.availability.disks.is_blocking:
                 self.availability.require(tp, run.origin)
-            moved = partition._append_run(run) if (guard := self.guard) is None else guard(partition, run)
+            if (guard := self.guard) is not None and (refusals := guard.refusals(partition, run)):
+                moved = _append_the_others(partition, run, refusals)
+            else:
+                moved = partition._append_run(run)
             is_replicated = moved and partition.has_enough_replicas(run.end_offset) == _REPLICATED
         except Exception as error:
             run.fail(error)
@@ -227,6 +243,16 @@ class LeaderAppender:
         """Whether an append with acks=all up to this offset has succeeded already."""
         partition = self._partitions.get(tp)
         return partition is not None and partition.has_enough_replicas(last_offset + 1) == _REPLICATED
+
+
+def _append_the_others(partition: Partition, run: Run, refusals: Mapping[Any, Exception]) -> bool:
+    batches = run.batches
+    run.batches = {sender: batch for sender, batch in batches.items() if sender not in refusals}
+    try:
+        return bool(run.batches) and partition._append_run(run)
+    finally:
+        run.batches = batches
+        run.aside |= refusals
 
 
 def _as_result(outcome: LogAppendInfo | Exception, log_start_offset: int) -> PartitionAppendResult:

@@ -7,6 +7,7 @@ the event loop leaves to the handler pool.
 from __future__ import annotations
 
 from functools import partial
+from itertools import filterfalse
 from operator import attrgetter
 from typing import Final
 
@@ -14,7 +15,7 @@ from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests._produce import wire
 from odradek.broker.requests._produce.admission import Produce, admit
 from odradek.broker.requests._produce.appending import append, finish, is_ready
-from odradek.broker.requests._produce.holding import holds_for_partitions
+from odradek.broker.requests._produce.holding import Gate, gate_of, holds_for_partitions
 from odradek.broker.requests._produce.routes import Routes
 from odradek.broker.requests._produce.waiting import terms_of
 from odradek.broker.requests._read_ahead import Terms, has_more
@@ -76,16 +77,29 @@ class ProduceGroups:
                 declined.append(request)
             except Exception as error:
                 fail_request(request, broker, error)
+        if (gate := gate_of(broker)) is not None:
+            checked = list(filterfalse(partial(self._is_held, gate), checked))
         if any(map(has_more, checked)) and not broker.replica_manager.disks.has_several:
-            broker.read_ahead.gather(checked, self._terms_if_certain, partial(self._admit_next, routes, budget))
+            broker.read_ahead.gather(checked, self._terms_if_certain, partial(self._admit_next, routes, budget, gate))
         if len(requests) > 1 and broker.replica_manager.disks.has_several:
             _by_directory(broker, checked, _directories_of, _REQUEST, partial(self._append, began_ns))
         else:
             self._append(began_ns, checked)
         return declined
 
-    def _admit_next(self, routes: Routes, budget: Budget, _: Produce, request: Request) -> Produce:
-        return admit(self._broker, routes, request, _parse(request), budget)
+    def _is_held(self, gate: Gate, produce: Produce) -> bool:
+        """A request that fails here is left out too."""
+        try:
+            return gate.holds(produce)
+        except Exception as error:
+            fail_request(produce.request, self._broker, error)
+            return True
+
+    def _admit_next(
+        self, routes: Routes, budget: Budget, gate: Gate | None, _: Produce, request: Request
+    ) -> Produce | None:
+        produce = admit(self._broker, routes, request, _parse(request), budget)
+        return produce if gate is None or gate.passes(produce) else None
 
     def _terms_if_certain(self, produce: Produce) -> Terms | None:
         """A failure with acks=0 closes the connection, and a transaction may need a verification."""

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
+from odradek.controller._full_placement import avoid_full_brokers
 from odradek.controller.replica_placement import assign_replicas
 from odradek.controller.topic_names import can_collide, check_collision, check_topic_name
 from odradek.controller.zk import paths
+from odradek.controller.zk._full_brokers import read_full_brokers
 from odradek.controller.zk._machines import machine_by_broker, read_machines
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.configs import ANY_VERSION, ConfigEdit
@@ -62,17 +64,24 @@ class AdminZkClient:
         fixed_start_index: int | None = None,
         first_partition: int = 0,
     ) -> dict[int, list[int]]:
-        """`assign_replicas` with the machines that ZooKeeper lists. `brokers` are the live brokers with their racks."""
-        return assign_replicas(
+        """`assign_replicas` with the machines and the full brokers that ZooKeeper lists.
+
+        `brokers` are the live brokers with their racks.
+        """
+        machines = machine_by_broker(read_machines(self._client))
+        assignment = assign_replicas(
             brokers,
             partitions,
             replication_factor,
             chance=self._chance,
             fixed_start_index=fixed_start_index,
             first_partition=first_partition,
-            machines=machine_by_broker(read_machines(self._client)),
+            machines=machines,
             may_share=self._may_share_machines,
         )
+        if full := read_full_brokers(self._client):
+            avoid_full_brokers(assignment, brokers, machines, full, self._chance)
+        return assignment
 
     def validate_new_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str]) -> None:
         """Everything that `create_topic` checks, without writing. Broker ids are not checked for being alive."""

@@ -7,6 +7,7 @@
 | stalled | a client or a follower has waited the configured timeout for a call |
 | late | work that a caller has stopped waiting for, such as a change of role, is unfinished |
 | full | its free space has fallen below the reserve, and is not yet clearly above it: see `space.py` |
+| exhausted | it is full, and so little of the reserve is left that the coordinators must stop too |
 | failed | the broker has not restarted since an I/O error |
 
 So slow background work and a slow read of old records change nothing for producers and other consumers.
@@ -45,6 +46,7 @@ class State(NamedTuple):
     has_failed: bool = False
     """This is the only record of the directory's failure."""
     is_full: bool = False
+    is_exhausted: bool = False
 
 
 HEALTHY: Final = State()
@@ -63,6 +65,8 @@ class Use(Enum):
     """The broker creates, moves or deletes a replica, or changes its role."""
     GROW = auto()
     """The directory takes more records: from a producer, a leader or another directory."""
+    COORDINATE = auto()
+    """The same for the records of a coordinator."""
 
 
 class Admission(Enum):
@@ -117,6 +121,10 @@ def _grow(state: State, _: bool) -> Admission:
     return REFUSE if state.is_full else GO
 
 
+def _coordinate(state: State, _: bool) -> Admission:
+    return REFUSE if state.is_exhausted else GO
+
+
 RULES: Final[dict[Use, Callable[[State, bool], Admission]]] = {
     Use.APPEND: _append,
     Use.READ: _read,
@@ -125,5 +133,6 @@ RULES: Final[dict[Use, Callable[[State, bool], Admission]]] = {
     Use.BACKGROUND: _background,
     Use.CHANGE: _change,
     Use.GROW: _grow,
+    Use.COORDINATE: _coordinate,
 }
 """Each rule takes the directory's state, and whether late work names the partition in question."""

@@ -104,6 +104,8 @@ class LogDir(DirectoryFiles):
         super().__init__(path)
         self.state = HEALTHY
         """Lock-free: `update` replaces it as a whole."""
+        self.appended = 0
+        """The bytes that have been appended to its logs. Lock-free: a race would only miscount one append."""
         self.prefixes: tuple[str, ...] = ()
         """The beginnings of the paths of its files, with and without symbolic links."""
         self.late_keys: Counter[Hashable] = Counter()

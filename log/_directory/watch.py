@@ -59,6 +59,7 @@ class DiskWatch(Surroundings):
         """How many checks have found a directory slow. Work that sees this change may have waited for a disk."""
         self.has_several = False
         self.reserves = Reserves(self)
+        self.coordinators_topics: frozenset[str] = frozenset()
         self.directories: list[LogDir] = []
         """The directories that are watched."""
         self.crews: list[Callable[[Block | None], None]] = []
@@ -114,6 +115,10 @@ class DiskWatch(Surroundings):
         states = ((each.path, each.state) for each in self.directories)
         wanted = ((path, it) for path, it in states if it.is_stalled == are_stalled and (are_stalled or it.is_blocked))
         return [f"{path}: {state.slowest}" for path, state in wanted]
+
+    def is_pressed(self, path: str, topic: str) -> bool:
+        """Whether a log is a coordinator's on a full disk, which goes on growing and must free its space soon."""
+        return topic in self.coordinators_topics and self[path].state.is_full
 
     def late_in(self, key: Hashable) -> LogDir | None:
         """The directory that has yet to do a change with this key."""

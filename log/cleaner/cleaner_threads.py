@@ -176,6 +176,11 @@ class LogCleaner:
         if running:
             self.startup()
 
+    def wake(self) -> None:
+        """Ends the threads' backoff."""
+        for worker in list(self._workers):
+            worker.wake()
+
     @property
     def dead_threads(self) -> int:
         """How many threads have died."""
@@ -255,7 +260,7 @@ class LogCleaner:
 
     def _clean(self, number: int, target: LogToClean) -> tuple[int, CleanerStats]:
         now, check_space = self._clock.wall_ms(), self.manager.loans.begin(target.log)
-        check_space()
+        check_space(0)
         if self.config.own_process and target.total_bytes >= MIN_BYTES:
             process = self._processes.get(number)
             if process is None:
@@ -273,9 +278,9 @@ class LogCleaner:
         if process is not None:
             process.close()
 
-    def _cleaner(self, run: Run, check_space: Callable[[], None]) -> Cleaner:
+    def _cleaner(self, run: Run, check_space: Callable[[int], None]) -> Cleaner:
         def progress(size: int) -> None:
-            check_space()
+            check_space(size)
             self._throttler(size)
 
         config = self.config

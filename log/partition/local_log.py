@@ -129,6 +129,7 @@ class LocalLog:
 
     __slots__ = (
         "_flush_lock",
+        "_log_dir",
         "_reads",
         "config",
         "directory",
@@ -158,6 +159,7 @@ class LocalLog:
         self.recovery_point = recovery_point
         self.end = next_offset
         self.env = env
+        self._log_dir = env.disks[self.parent_dir]
         self.last_flushed_ms = env.clock.wall_ms()
         # A file counts as clean from the start of its sync, so a second flush has to wait for the first.
         self._flush_lock: TracedLock | None = None  # made at the first flush: thousands of logs are idle
@@ -205,8 +207,9 @@ class LocalLog:
             active.checked.begin_writes(first_offset, active.size, self.env.clock.monotonic_ns())
         active.append(first_offset, last_offset, max_timestamp, offset_of_max_timestamp, records)
         self.end = tuple.__new__(LogOffsetMetadata, (last_offset + 1, active.base_offset, active.records.size))
+        self._log_dir.appended += len(records)
         if self.env.disks.reserves.is_tight:
-            self.env.disks.reserves.spend(self.parent_dir, len(records))
+            self.env.disks.reserves.spend(self._log_dir.path)
 
     def roll(self, expected_next_offset: int = 0) -> LogSegment:
         """Seal the active segment and start a new one at max(`expected_next_offset`, log end offset).
@@ -473,7 +476,9 @@ class LocalLog:
             except OSError as error:
                 self.io_error(f"deleting segments of {self.topic_partition}", error)
 
-        self.env.schedule_in(self.parent_dir, "delete-file", delete, self.config.file_delete_delay_ms)
+        is_pressed = self.env.disks.is_pressed(self.parent_dir, self.topic_partition.topic)
+        delay_ms = 0 if is_pressed else self.config.file_delete_delay_ms
+        self.env.schedule_in(self.parent_dir, "delete-file", delete, delay_ms)
 
     def io_error(self, message: str, error: OSError) -> None:
         """Report a failing disk."""

@@ -155,7 +155,7 @@ class Exchange(TimedCall):
         if _is_unknown_topic(cause):
             reason = "the topic does not exist"
         else:
-            reason = for_python(describe(cause.code, None) if isinstance(cause, ApiError) else str(error))
+            reason = for_python(describe(cause.code, cause.message) if isinstance(cause, ApiError) else str(error))
         if _may_pass(cause) and not self._left_ms():
             return self._timeout(f"{progress}; {reason}")
         return ClusterError(f"topic {self._topic}: {progress}; {reason}")

@@ -206,7 +206,11 @@ def small_cluster_settings(brokers: int) -> dict[str, str]:
 
 # A cluster on one machine loses no broker to the network: what ends is noticed soon. Where all stop at once, the last
 # have nobody to hand their leaderships to, and do not ask for long.
-_ONE_MACHINE = {"zookeeper.session.timeout.ms": "6000", "controlled.shutdown.retry.backoff.ms": "200"}
+_ONE_MACHINE = {
+    "zookeeper.session.timeout.ms": "6000",
+    "controlled.shutdown.retry.backoff.ms": "200",
+    "odradek.disk.use.root.blocks": "true",  # its ZooKeeper runs as the same user
+}
 # Only a plain `odradek dev` has this, because a cluster for tests must treat consumers as Kafka does.
 _QUICK_RESTARTS = {"odradek.group.disconnect.grace.ms": "5000"}
 

@@ -77,7 +77,7 @@ class Invariant(Enum):
     LOCK_ORDER = "locks are taken in the written order, and no others in a circle"
     WATCHED_CALLS = "a running broker watches each of its calls on a log directory"
     LOOP_CHECKS = "an event loop checks no records"
-    RESERVE = "a full disk takes no records from producers, and still replicates the topics of the coordinators"
+    RESERVE = "a full disk takes no records from producers, and replicates the coordinators' topics while it can"
     NO_BUSY_LOOP = "every thread eventually waits"
 
 

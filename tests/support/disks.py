@@ -7,24 +7,35 @@ import errno
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from tests.support.prerequisites import require, unavailable
 
 
 @contextlib.contextmanager
-def small_file_system(path: Path, size: str) -> Iterator[Path]:
-    """A tmpfs of so many bytes (``24m``) at a new folder. Needs root."""
+def small_file_system(path: Path, size: str, kind: str = "tmpfs", options: Sequence[str] = ()) -> Iterator[Path]:
+    """A file system of so many bytes (``24m``) at a new folder. `options` are for `mkfs`. Needs root."""
     path.mkdir()
-    command = [require("mount"), "-t", "tmpfs", "-o", f"size={size}", "tmpfs", str(path)]
-    mounted = subprocess.run(command, capture_output=True, text=True, check=False)
+    image = path.with_suffix(".image")
+    source = ["-o", f"size={size}", "tmpfs"] if kind == "tmpfs" else ["-o", "loop", str(image)]
+    if kind != "tmpfs":
+        subprocess.run(["truncate", "-s", size.upper(), image], check=True)
+        subprocess.run([require(f"mkfs.{kind}"), "-q", *options, image], check=True, capture_output=True)
+    mounted = subprocess.run([require("mount"), "-t", kind, *source, path], capture_output=True, text=True, check=False)
+    image.unlink(missing_ok=True)  # the loop device keeps it until the end
     if mounted.returncode:
-        unavailable(f"no tmpfs can be mounted here: {mounted.stderr.strip()}")
+        unavailable(f"no {kind} can be mounted here: {mounted.stderr.strip()}")
     try:
         yield path
     finally:
         subprocess.run(["umount", "-l", str(path)], check=True)
+
+
+def as_ordinary_user() -> list[str]:
+    """The prefix of a command. Of root's rights, it keeps only the access to the files of the test and the product."""
+    rights = ["--inh-caps=+dac_override", "--ambient-caps=+dac_override", "--securebits=+no_setuid_fixup"]
+    return [require("setpriv"), "--reuid=4321", "--regid=4321", "--clear-groups", "--pdeathsig=keep", *rights]
 
 
 def fill(path: Path, leave: int = 0) -> Path:
@@ -32,7 +43,9 @@ def fill(path: Path, leave: int = 0) -> Path:
     ballast = path / "ballast"
     if leave:  # the disk is never fuller than that, which would fail a broker's write
         with ballast.open("ab") as file:
-            file.write(bytes(max(0, shutil.disk_usage(path).free - leave)))
+            if (size := shutil.disk_usage(path).free - leave) > 0:
+                os.posix_fallocate(file.fileno(), file.tell(), size)
+                os.fsync(file.fileno())
         return ballast
     fd = os.open(ballast, os.O_WRONLY | os.O_CREAT)
     try:

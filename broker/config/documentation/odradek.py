@@ -77,9 +77,9 @@ KEYS: dict[str, str] = {
     "odradek.max.in.flight.writes.per.connection": "How many Produce or OffsetCommit requests of a connection may be "
     "appended and wait for their replicas together. With 1, the broker reads a request only after it has responded "
     "to the previous one, as Apache Kafka does.",
-    "odradek.request.hold.max.ms": "How long a request may wait for work under way, such as a topic's creation or a "
-    "transaction's markers, instead of getting a retriable error, in ms. With 0, the broker responds at once, as "
-    "Apache Kafka does.",
+    "odradek.request.hold.max.ms": "How long a request may wait for work under way, such as a topic's creation, a "
+    "transaction's markers or the copying of a nearly full follower, instead of getting a retriable error, in ms. "
+    "With 0, the broker responds at once, as Apache Kafka does.",
     "odradek.replicas.share.machines": "Whether several processes of one odradek server --processes may hold replicas "
     "of the same partition if there are too few machines. Such replicas fail together. Must be the same on every "
     "broker.",
@@ -94,6 +94,9 @@ KEYS: dict[str, str] = {
     "odradek.disk.stall.timeout.ms": "How long a client or follower may wait for a system call on a log directory "
     "before that counts as stalled: its partitions move to other in-sync replicas, and /health/ready fails. With -1 "
     "the directories are not watched, and one that hangs stops the broker's other work too.",
+    "odradek.disk.use.root.blocks": "Whether the blocks that ext4 reserves for root count as free space, if the "
+    "broker may write them. odradek dev and the pytest fixtures set it. On a server, it would leave no room for a "
+    "ZooKeeper that runs as another user.",
     "odradek.stuck.thread.timeout.ms": "How long a ZooKeeper, controller or network thread may make no progress "
     "before the broker logs all stacks and fails /health/live. Waiting for an unreachable ZooKeeper does not count.",
 }

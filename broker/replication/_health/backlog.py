@@ -19,7 +19,7 @@ from odradek.timer.clock import Clock
 
 NOTICE_MS: Final = 2_500
 """A follower repeats its notice well within this time."""
-_VERDICT_MS: Final = 50
+_VERDICT_MS: Final = 20
 """Measuring visits every partition, so a backlog that was found too large counts as such for this long."""
 
 
@@ -37,7 +37,11 @@ class _Measurement(NamedTuple):
 
 
 class Backlog:
-    """Lock-free: `shares` gets single operations, and each notice has the backlog measured again."""
+    """Lock-free: `shares` gets single operations, and `_measured` is replaced as a whole.
+
+    Threads that append at once may lose a part of `_added`, which only spares measurements. Each notice has the backlog
+    measured again.
+    """
 
     def __init__(self, partitions: Partitions, metadata: MetadataCache, clock: Clock) -> None:
         self.shares: dict[int, _Share] = {}

@@ -8,8 +8,11 @@ The *others* are the live members of the ISR that have room.
 | no | stays | keeps copying what fits | are refused |
 
 A full follower says so before it fetches (`follower/_room.py`). So a follower that has fetched without a word has room,
-or is of another release. The coordinators' topics are exempt from all of this. `backlog.py` sees to it that what a
-follower must copy fits.
+or is of another release. A replica of a coordinator's topic is full only when its directory is exhausted, and even then
+takes the essential records.
+
+`backlog.py` sees to it that what a follower must copy fits. A write beyond its limit meets a *shortage*, which passes.
+Such a write waits, before any part of its request is appended: see `broker/requests/_produce/holding.py`.
 """
 
 from __future__ import annotations
@@ -18,11 +21,11 @@ import logging
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.replication._availability import admit, is_free
+from odradek.broker.replication._availability import has_room, is_free
 from odradek.broker.replication._health.backlog import NOTICE_MS, Backlog
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._leader.isr_changes import maybe_shrink_isr
@@ -31,21 +34,24 @@ from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.controller._quorum import spare
-from odradek.log._directory.admission import GO, Use
 from odradek.log._directory.space import Claim
 from odradek.log.partition._leader_appends import Run, is_stored
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records._traits import REFUSED
+from odradek.log.records.batch import RecordBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import DiskNotice, Duties, Duty, FullReplica, Handover
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import Clock
+from odradek.timer.executor import Work
 from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.replication.replica_manager")
 
 _REVIEW_MS: Final = 200
+_POLL_MS: Final = 10
 _SETTLE_MS: Final = 600
 """Within this time, the followers that share a leader's full disk have said so too."""
 
@@ -62,7 +68,10 @@ class FullDisks:
         scheduler: Scheduler,
         clock: Clock,
         controller_epoch: Callable[[], int],
+        is_essential: Callable[[str, RecordBatch], bool],
     ) -> None:
+        """`is_essential` tells which batches of a coordinator's topic are never refused."""
+        self._is_essential = is_essential
         self._partitions = partitions
         self._disks = partitions.availability.disks
         self._without_reserves = partitions.availability.without_reserves
@@ -76,64 +85,83 @@ class FullDisks:
         self._refusals = News(clock)
         self._lock = threading.Lock()
         self._with_notices: dict[Partition, None] = {}
-        self._full_since_ms: dict[str, int] = {}
+        self._waking: dict[Partition, Work] = {}
+        self._full_since_ms: dict[tuple[str, bool], int] = {}
+        """By the path of a directory, and by whether it is full for the coordinators' topics or for the others."""
 
     def engage(self) -> None:
         """Guard the appends and review the partitions, until that is no longer needed."""
         with self._lock:
-            was_engaged, self._appender.guard = self._appender.guard is not None, self._append
+            was_engaged, self._appender.guard = self._appender.guard is not None, self
         if not was_engaged:
             self._scheduler.schedule_once("full-disks", self._review, _REVIEW_MS)
 
-    # ---- producers
+    # ---- writes
 
-    def _append(self, partition: Partition, run: Run) -> bool:
-        """Append the batches of a run up to the one that reaches a limit, and refuse the others that are new."""
-        log, batches = partition.leader_log(), run.batches
-        if log is None or run.origin is not AppendOrigin.CLIENT or log.topic_partition.topic in INTERNAL_TOPICS:
-            return partition._append_run(run)
-        taken, size, refusal = {}, 0, None
-        for sender, batch in batches.items():
-            if refusal := self._own_refusal(partition, log, size) or self._followers_refusal(partition, log, size):
-                if self._refusals.is_new(refusal.message):
-                    logger.warning("refusing producers: %s", refusal)
-                break
-            taken[sender] = batch
-            size += batch.sent_bytes
-        self._backlog.add(size)
+    def refusals(self, partition: Partition, run: Run) -> dict[Any, DiskFullError]:
+        """See `Guard`."""
+        if (log := partition.leader_log()) is None:
+            return {}
+        topic, refusal = log.topic_partition.topic, self._refusal(partition, log)
         if refusal is None:
-            return partition._append_run(run)
-        run.batches = taken = {sender: it for sender, it in batches.items() if sender in taken or is_stored(log, it)}
-        try:
-            return bool(taken) and partition._append_run(run)
-        finally:
-            run.batches = batches
-            run.aside |= {sender: refusal for sender in batches if sender not in taken}
+            self._backlog.add(sum(len(batch.data) for batch in run.batches.values()))
+            return {}
+        if run.origin is AppendOrigin.CLIENT:
+            refused = [sender for sender, batch in run.batches.items() if not is_stored(log, batch)]
+        elif topic in INTERNAL_TOPICS:
+            intact = ((sender, batch) for sender, batch in run.batches.items() if not batch.traits & REFUSED)
+            refused = [sender for sender, batch in intact if not self._is_essential(topic, RecordBatch(batch.data))]
+        else:  # the markers of transactions
+            refused = []
+        if refused and self._refusals.is_new((refusal.message, topic in INTERNAL_TOPICS)):
+            logger.warning("refusing %s: %s", "commits" if topic in INTERNAL_TOPICS else "producers", refusal)
+        return dict.fromkeys(refused, refusal)
 
-    def _own_refusal(self, partition: Partition, log: PartitionLog, earlier_bytes: int) -> DiskFullError | None:
-        path = log.parent_dir
-        if self._disks[path].admit(Use.GROW) is GO and self._disks.reserves.space(path).allows(
-            Claim.GROWTH, earlier_bytes
-        ):
-            return None
-        me = partition.environment.broker_id
-        can_hand_over = self._reporter.gets_handovers(self._controller_epoch()) and not self._is_mixed(partition)
-        if not can_hand_over and _suffice(partition, log, _others(partition, log) - {me}):
-            return None  # beside another release, only the disk's failure lets the others lead
-        return DiskFullError(me, path)
-
-    def _followers_refusal(self, partition: Partition, log: PartitionLog, earlier_bytes: int) -> DiskFullError | None:
-        overtaxed = self._backlog.overtaxed(earlier_bytes) if partition.remote_replicas else {}
-        if not (overtaxed or partition in self._with_notices):
-            return None
-        if not _suffice(partition, log, _others(partition, log).difference(overtaxed)):
+    def _refusal(self, partition: Partition, log: PartitionLog) -> DiskFullError | None:
+        if not has_room(log) and not self._must_write_on(partition, log):
+            return DiskFullError(partition.environment.broker_id, log.parent_dir)
+        if partition in self._with_notices and not _suffice(partition, log, _others(partition, log)):
             for follower in _live_followers(partition):
-                broker = follower.broker_id
                 if directory := follower.full_directory:
-                    return DiskFullError(broker, directory)
+                    return DiskFullError(follower.broker_id, directory)
+        return None
+
+    def _must_write_on(self, partition: Partition, log: PartitionLog) -> bool:
+        """Beside another release, only the disk's failure lets the others lead."""
+        can_hand_over = self._reporter.gets_handovers(self._controller_epoch()) and not self._is_mixed(partition)
+        others = _others(partition, log) - {partition.environment.broker_id}
+        return not can_hand_over and _suffice(partition, log, others)
+
+    def shortage(self, partition: Partition, earlier_bytes: int) -> DiskFullError | None:
+        """See `Guard`."""
+        log = partition.leader_log()
+        if log is None or log.topic_partition.topic in INTERNAL_TOPICS or self._refusal(partition, log):
+            return None
+        fits = self._disks.reserves.space(log.parent_dir).allows(Claim.GROWTH, earlier_bytes)
+        if not fits and not self._must_write_on(partition, log):
+            return DiskFullError(partition.environment.broker_id, log.parent_dir)
+        overtaxed = self._backlog.overtaxed(earlier_bytes) if partition.remote_replicas else {}
+        if overtaxed and not _suffice(partition, log, _others(partition, log).difference(overtaxed)):
+            for broker in (each.broker_id for each in _live_followers(partition)):
                 if broker in overtaxed and broker in partition.isr_state.isr:
                     return DiskFullError(broker, overtaxed[broker], "too full for more records than it has yet to copy")
         return None
+
+    def has_room(self, partition: Partition, wake: Work) -> bool:
+        """See `Guard`. A shortage ends for many reasons, and is rare, so it is polled."""
+        if self.shortage(partition, 0) is None:
+            return True
+        with self._lock:
+            is_first, self._waking[partition] = not self._waking, wake
+        if is_first:
+            self._scheduler.schedule_once("full-disks-writes", self._wake_writes, _POLL_MS)
+        return False
+
+    def _wake_writes(self) -> None:
+        with self._lock:
+            waking, self._waking = self._waking, {}
+        for wake in waking.values():
+            wake()
 
     # ---- followers
 
@@ -199,9 +227,11 @@ class FullDisks:
 
     def _hand_over(self) -> None:
         now_ms = self._clock.monotonic_ms()
-        self._full_since_ms = {path: self._full_since_ms.get(path, now_ms) for path in self._disks.reserves.full()}
-        if paths := {path for path, since_ms in self._full_since_ms.items() if now_ms - since_ms >= _SETTLE_MS}:
-            handovers = (_handover(paths, each) for each in self._partitions.leaders() if not self._is_mixed(each))
+        full = [(path, False) for path in self._disks.reserves.full()]
+        full += [(path, True) for path, _ in full if self._disks[path].state.is_exhausted]
+        self._full_since_ms = {each: self._full_since_ms.get(each, now_ms) for each in full}
+        if settled := {each for each, since_ms in self._full_since_ms.items() if now_ms - since_ms >= _SETTLE_MS}:
+            handovers = (_handover(settled, each) for each in self._partitions.leaders() if not self._is_mixed(each))
             self._reporter.hand_over(list(filter(None, handovers)), self._controller_epoch())
 
     def _is_mixed(self, partition: Partition) -> bool:
@@ -219,7 +249,7 @@ def _others(partition: Partition, log: PartitionLog, *, from_offset: int = -1) -
     isr = partition.isr_state.isr
     members = (each for each in _live_followers(partition) if each.broker_id in isr and not each.full_directory)
     followers = {each.broker_id for each in members if each.log_end_offset >= from_offset}
-    return {partition.environment.broker_id, *followers} if admit(Use.GROW, log) is GO else followers
+    return {partition.environment.broker_id, *followers} if has_room(log) else followers
 
 
 def _suffice(partition: Partition, log: PartitionLog, members: set[int]) -> bool:
@@ -245,10 +275,10 @@ def _duty_of(partition: Partition, log: PartitionLog, broker: int, full: FullRep
     return Duty.CATCH_UP if full.can_catch_up else Duty.PAUSE
 
 
-def _handover(paths: set[str], partition: Partition) -> Handover | None:
+def _handover(full: set[tuple[str, bool]], partition: Partition) -> Handover | None:
     """A successor has the whole log, so that records with `acks=1` survive too."""
     epoch, log, (topic, number) = partition.leader_epoch, partition.leader_log(), partition.topic_partition
-    if log is None or topic in INTERNAL_TOPICS or log.parent_dir not in paths:
+    if log is None or (log.parent_dir, topic in INTERNAL_TOPICS) not in full:
         return None
     successors = _others(partition, log, from_offset=log.log_end_offset)
     if partition.environment.broker_id in successors or not _suffice(partition, log, successors):

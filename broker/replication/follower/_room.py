@@ -11,12 +11,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.replication._availability import Availability, admit
+from odradek.broker.replication._availability import Availability, has_room
 from odradek.broker.replication._repair.peers import NO_ANSWER
 from odradek.broker.replication.follower._followed import Followed
 from odradek.broker.replication.follower.fetch_state import PartitionFetchState
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
-from odradek.log._directory.admission import GO, Use
 from odradek.log._directory.space import Claim
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -51,18 +50,20 @@ class Room:
         self._wake = wake
         self._followed = followed
         self._leader = leader
-        self._reserves = availability.disks.reserves
+        self._disks, self._reserves = availability.disks, availability.disks.reserves
         self._without_reserves = availability.without_reserves
         self._orders: dict[TopicPartition, _Order] = {}
         self._dropped: dict[TopicPartition, tuple[int, int]] = {}
         """The offset and size of the records that last did not fit. They are not fetched again until they do."""
-        self._full: list[str] = []
+        self._full: dict[str, bool] = {}
+        """Whether each full directory is exhausted too."""
         self._due_ms = self._spare = 0
         self._has_just_told = False
 
     def begin_round(self, now_ms: int) -> None:
         """Send the notice if it is due. Call it without the fetcher's lock."""
-        full, changed = self._reserves.full(), list(self._orders) if self._has_just_told else []
+        full = {path: self._disks[path].state.is_exhausted for path in self._reserves.full()}
+        changed = list(self._orders) if self._has_just_told else []
         spare, tightest = self._reserves.tightest()
         self._has_just_told = full != self._full or now_ms >= self._due_ms or spare < self._spare * _REPEAT_BELOW
         if self._has_just_told:
@@ -80,7 +81,7 @@ class Room:
         named = {
             tp: self._describe(log, epoch)
             for tp, epoch in epochs.items()
-            if (log := self._followed.partition(tp)[1]) is not None and _is_full(log)
+            if (log := self._followed.partition(tp)[1]) is not None and not has_room(log)
         }
         notice.replicas = list(named.values())
         notice.file_system = self._reserves.file_systems().get(notice.tightest_directory, "")
@@ -104,7 +105,7 @@ class Room:
 
     def max_bytes(self, log: PartitionLog, state: PartitionFetchState) -> int | None:
         """How much to ask for in this round. None leaves the partition out."""
-        if not _is_full(log):
+        if has_room(log):
             return self._max_bytes
         order = self._orders.get(log.topic_partition)
         if order is None or order.leader_epoch != state.current_leader_epoch:
@@ -119,7 +120,7 @@ class Room:
         """Whether to append fetched records. The disk may have become full since they were asked for."""
         if size > _SMALL_BYTES and self._reserves.space(log.parent_dir).headroom < _RACING_APPENDS * size:
             self._reserves.measured(log.parent_dir)
-        if not _is_full(log):
+        if has_room(log):
             return True
         if (order := self._orders.get(log.topic_partition)) is None:
             return False
@@ -135,8 +136,7 @@ class Room:
     def _fits(self, log: PartitionLog, duty: int | None, size: int) -> bool:
         if duty is None or (duty == Duty.COPY and size <= _SMALL_BYTES):
             return True
-        return duty in _CLAIMS and (not size or self._reserves.space(log.parent_dir).allows(_CLAIMS[duty], size))
-
-
-def _is_full(log: PartitionLog) -> bool:
-    return admit(Use.GROW, log) is not GO and log.topic_partition.topic not in INTERNAL_TOPICS
+        if duty not in _CLAIMS:
+            return False
+        claim = Claim.UPKEEP if duty == Duty.COPY and log.topic_partition.topic in INTERNAL_TOPICS else _CLAIMS[duty]
+        return not size or self._reserves.space(log.parent_dir).allows(claim, size)

@@ -125,11 +125,12 @@ class Holds:
         goes_stale: bool = False,
         sender: Hashable = None,
         then: Callable[[], None] | None = None,
+        is_contested: bool = False,
     ) -> bool:
         """Returns False if the request is not held, and the caller has to respond.
 
         Otherwise the request is dispatched again when its causes have ended or its time is up. If its response is known
-        already, `then` is called instead.
+        already, `then` is called instead. Requests compete for what `is_contested`, so only time limits their holds.
         """
         if (purgatory := self._purgatory) is None or not causes:
             return False
@@ -141,7 +142,7 @@ class Holds:
         causes = {key: has_ended for key, has_ended in causes.items() if not self._is_suspended(key, sender, now)}
         if not (causes and held.holds_left and now < held.deadline_ms and self._reserve(request.size)):
             return False
-        held.holds_left -= 1
+        held.holds_left -= not is_contested
         held.memo, held.goes_stale, held.sender, request.held = memo, goes_stale, sender, held
         if request.dequeued_ns:
             held.used_ns = max(0, (request.local_done_ns or request.responder.now_ns()) - request.dequeued_ns)

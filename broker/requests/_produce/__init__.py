@@ -1,5 +1,6 @@
 """The steps of Produce, which the event loop runs for a turn's requests and the handler pool for a single one.
 
 `wire` parses a request, `routes` finds its partitions, `admission` applies the rules that come before the log,
-`appending` writes the batches and waits for the replicas, and `responses` responds.
+`holding` decides whether it waits, `appending` writes the batches and waits for the replicas, and `responses`
+responds.
 """

@@ -15,6 +15,7 @@ from odradek.broker.replication._availability import Availability
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.delayed_appends import _Waiter, _waiters_of
 from odradek.broker.requests._produce.admission import Produce
+from odradek.broker.requests._produce.holding import gate_of
 from odradek.broker.requests._produce.responses import fail, respond_to_all
 from odradek.broker.requests._produce.routes import Route
 from odradek.broker.requests._produce.transactions import waits_for_verification
@@ -54,7 +55,9 @@ def _finish_on_loop(broker: BrokerContext, produce: Produce) -> None:
 
 
 def finish_alone(broker: BrokerContext, produce: Produce) -> None:
-    """Append one request and respond to it. The caller's thread runs the action queue afterwards."""
+    """Append one request and respond to it, or hold it. The caller's thread runs the action queue afterwards."""
+    if (gate := gate_of(broker)) is not None and gate.holds(produce):
+        return
     produces = (produce,)
     finish(broker, produces, append(broker, produces))
 

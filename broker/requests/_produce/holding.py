@@ -1,19 +1,104 @@
-"""Holds a request whose batches would be lost if this broker refused them just before it learns of their partition."""
+"""Holds a Produce request whose batches can be appended in a moment, and would be lost or reordered if refused now.
+
+| It waits for | Decided by | If the wait is in vain, or no hold is available |
+|---|---|---|
+| a partition that this broker has yet to learn of | `holds_for_partitions` | the partition is unknown |
+| an `Obstacle` of a partition that this broker leads | `Gate` | the obstacle decides |
+
+A held request blocks its connection, and is later dispatched again whole. So the decision comes before any of its
+partitions is appended, and before any request behind it is gathered.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Hashable
-from typing import TYPE_CHECKING
+import logging
+from collections.abc import Callable, Hashable
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.broker.replication._leader_appender import Guard
+from odradek.broker.replication.partition import Partition
 from odradek.broker.requests._holds.topics import holds_for_news, is_known
 from odradek.broker.requests._produce.admission import Produce
-from odradek.broker.requests._produce.routes import Routes
+from odradek.broker.requests._produce.routes import Route, Routes
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.log.partition._leader_appends import is_stored
+from odradek.log.records._append_types import refused
+from odradek.log.records._traits import REFUSED
 from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET, RecordBatch
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+_ROOM: Final = "room"
+
+
+class Obstacle(NamedTuple):
+    """Why a partition takes no batch at the moment."""
+
+    key: Hashable
+    has_ended: Callable[[], bool]
+    """The key and the test are those of a cause in `Holds`."""
+    refusal: ApiError
+    """The error of a batch that cannot wait."""
+
+
+def gate_of(broker: BrokerContext) -> Gate | None:
+    """None while no partition can have an obstacle, which is the rule."""
+    guard = broker.replica_manager.appender.guard
+    return None if guard is None else Gate(broker, guard)
+
+
+class Gate:
+    """Decides on the requests that one thread is about to append together, in their order."""
+
+    def __init__(self, broker: BrokerContext, guard: Guard) -> None:
+        self._holds, self._news = broker.holds, broker.client_faults
+        self._guard = guard
+        self._passed_bytes = 0
+
+    def _obstacle(self, partition: Partition) -> Obstacle | None:
+        """All reasons to wait for a partition are here."""
+        if (shortage := self._guard.shortage(partition, self._passed_bytes)) is not None:
+            key = _ROOM, partition.topic_partition
+            return Obstacle(key, partial(self._guard.has_room, partition, partial(self._holds.wake, key)), shortage)
+        return None
+
+    def passes(self, produce: Produce) -> bool:
+        """Whether the request meets no obstacle. If it meets one, nothing has changed."""
+        return not self._obstacles(produce)
+
+    def holds(self, produce: Produce) -> bool:
+        """Whether the request is held. If not, the caller appends it, with the batches that have met a refusal."""
+        if not (obstacles := self._obstacles(produce)):
+            return False
+        causes = {each.key: each.has_ended for each in obstacles.values()}
+        if self._holds.hold(produce.request, causes, sender=_writer_of(produce), is_contested=True):
+            return True
+        for refusal in (each.refusal for each in obstacles.values() if self._news.is_new(each.refusal.message)):
+            logger.warning("refusing producers that cannot wait: %s", refusal)
+        for batches in (topic.batches for topic in produce.topics):
+            for route in obstacles.keys() & batches.keys():
+                log = None if route.partition is None else route.partition.log
+                if log is not None and not is_stored(log, batches[route]):
+                    batches[route] = refused(batches[route].data, obstacles[route].refusal)
+            self._passed_bytes += sum(len(each.data) for each in batches.values() if not each.traits & REFUSED)
+        return False
+
+    def _obstacles(self, produce: Produce) -> dict[Route, Obstacle]:
+        """A request that has none counts as passed."""
+        found, size = {}, 0
+        for route, batch in (each for topic in produce.topics for each in topic.batches.items()):
+            if route.partition is not None and not batch.traits & REFUSED:
+                size += len(batch.data)
+                if (obstacle := self._obstacle(route.partition)) is not None:
+                    found[route] = obstacle
+        if not found:
+            self._passed_bytes += size
+        return found
 
 
 def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce) -> bool:

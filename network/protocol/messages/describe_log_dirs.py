@@ -57,6 +57,9 @@ class DescribeLogDirsResult(Struct):
     reserved_bytes: int = int64("2+", ignorable=True, tag=10060)
     resumes_at_bytes: int = int64("2+", ignorable=True, tag=10061)
     """The free space that a full directory needs; 0 unless it is full."""
+    total_inodes: int = int64("2+", ignorable=True, tag=10070)
+    """0 if the file system has no limit."""
+    usable_inodes: int = int64("2+", ignorable=True, tag=10071)
 
 
 class DamagedRange(Struct):

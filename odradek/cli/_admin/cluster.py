@@ -179,7 +179,7 @@ def _print_description(facts: dict[str, object]) -> None:
     type=click.IntRange(1, 101),
     metavar="PERCENT",
     envvar="ODRADEK_DISK_WARNING",
-    help="Warn if a disk is at least this full.",
+    help="Warn if a disk has used this much of its space or inodes.",
 )
 @click.option(
     "--disk-critical",
@@ -188,7 +188,7 @@ def _print_description(facts: dict[str, object]) -> None:
     type=click.IntRange(1, 101),
     metavar="PERCENT",
     envvar="ODRADEK_DISK_CRITICAL",
-    help="Report a critical state if a disk is at least this full.",
+    help="Report a critical state if a disk has used this much of its space or inodes.",
 )
 @click.option(
     "--skew-warning",

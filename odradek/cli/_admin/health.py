@@ -92,6 +92,8 @@ class Disk:
     """The free space that it needs to take records again; 0 unless it has reached its reserve."""
     largest_topics: tuple[tuple[str, int], ...] = ()
     """The names and bytes, if it has reached its reserve."""
+    used_inodes: int | None = None
+    """In percent; None if the broker does not tell, or the file system has no limit."""
 
     @property
     def is_full(self) -> bool:
@@ -321,6 +323,9 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         elif disk.used is not None and disk.used >= limits.disk_warning:
             severity = Severity.CRITICAL if disk.used >= limits.disk_critical else Severity.WARNING
             tell(severity, f"disk of {where} is {disk.used} % full")
+        if disk.used_inodes is not None and disk.used_inodes >= limits.disk_warning:
+            severity = Severity.CRITICAL if disk.used_inodes >= limits.disk_critical else Severity.WARNING
+            tell(severity, f"disk of {where} has used {disk.used_inodes} % of its inodes, and fails without any")
     for broker, problem in () if limits.ignores_tiering else picture.tiering.items():
         tell(Severity.WARNING, f"tiered storage on broker {broker}: {problem}")
     skew = _skew(picture)
@@ -385,7 +390,8 @@ def _disks(client: ClusterClient, broker: int) -> list[Disk]:
         used = round(100 * (1 - result.usable_bytes / result.total_bytes)) if known else None
         usable = result.usable_bytes if known else None
         hangs = result.error_code == ErrorCode.REQUEST_TIMED_OUT
-        found.append(Disk(broker, result.log_dir, used, usable, bool(result.error_code), hangs, *full))
+        inodes = round(100 * (1 - result.usable_inodes / result.total_inodes)) if result.total_inodes > 0 else None
+        found.append(Disk(broker, result.log_dir, used, usable, bool(result.error_code), hangs, *full, inodes))
     return found
 
 

@@ -13,6 +13,8 @@ from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication.partition import Partition
 from odradek.log._directory import reserves
+from odradek.log.cleaner import _loans
+from odradek.log.management._preallocations import Preallocations
 from odradek.log.records.validation import AppendOrigin
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.stories import STORIES, Repertoire
@@ -22,7 +24,7 @@ FILL = "fill"
 RESERVE = 100_000
 CONFIG = {"odradek.disk.reserve.bytes": str(RESERVE)}
 ROOMY = 2 << 30
-LEFT = (RESERVE + 3_000, RESERVE + 500, RESERVE - 1, RESERVE * 6 // 10, RESERVE // 5)
+LEFT = (RESERVE + 3_000, RESERVE + 500, RESERVE - 1, RESERVE * 6 // 10, RESERVE // 4, RESERVE // 6)
 
 
 def used(path):
@@ -41,8 +43,13 @@ class FullDisks:
         self._history = history
         self._capacities = {}
         self._seen = set()
+        self._exhausted = set()
+        """The brokers that have ever had too little room for the coordinators."""
         simulate_all_locks(cluster.patch)  # an append takes the lock of the directories' states
         cluster.patch(reserves, "file_system_name", lambda _: "simulated")
+        for module in (reserves, _loans):
+            cluster.patch(module, "sync_file_system", lambda _: None)
+        cluster.patch(Preallocations, "measure", lambda _: 0)
         cluster.patch(os, "statvfs", self._statvfs)
         append = Partition._append_run
         cluster.patch(Partition, "_append_run", lambda partition, run: self._append(append, partition, run))
@@ -60,7 +67,11 @@ class FullDisks:
     def _statvfs(self, path):
         """The directories differ in size, so each counts as a file system."""
         free = max(0, self._capacities[path] - used(path)) if path in self._capacities else ROOMY
-        return SimpleNamespace(f_frsize=1, f_bavail=free, f_blocks=ROOMY + crc32(self._cluster.shown(path).encode()))
+        if free < RESERVE // 3:
+            self._exhausted |= {number for number, each in self._cluster.brokers.items() if path in each.log_dirs}
+        return SimpleNamespace(
+            f_frsize=1, f_files=0, f_favail=0, f_bavail=free, f_blocks=ROOMY + crc32(self._cluster.shown(path).encode())
+        )
 
     def leave(self, path, free):
         self._capacities[path] = used(path) + free
@@ -96,8 +107,8 @@ class FullDisks:
         was_full = log.env.disks[log.parent_dir].state.is_full
         moved = append(partition, run)
         if tp.topic in INTERNAL_TOPICS:
-            if paused:
-                self._history.broken(Invariant.RESERVE, f"the replicas {paused} of {tp} are paused")
+            if needlessly := set(paused) - self._exhausted:
+                self._history.broken(Invariant.RESERVE, f"the replicas {needlessly} of {tp} are paused")
         elif run.origin is AppendOrigin.CLIENT and was_full and run.size and not self.is_mixed:
             self._history.broken(Invariant.RESERVE, f"{tp} takes a producer's records on a full disk")
         return moved

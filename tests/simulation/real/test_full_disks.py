@@ -4,10 +4,19 @@ import logging
 
 import pytest
 
+from odradek.broker.coordinator.internal_topic import read_batches
 from odradek.broker.replication._health.backlog import Backlog
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.follower.leader_endpoint import RemoteLeader
+from odradek.controller.zk._full_brokers import read_full_brokers
+from odradek.log.records.record import iter_records
 from odradek.network.protocol.errors import ErrorCode as E
+from odradek.network.protocol.messages.create_topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+)
 from tests.simulation.real import full_disks
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.full_disks import RESERVE, FullDisks
@@ -96,12 +105,72 @@ def test_a_backlog_does_not_make_each_append_visit_all_partitions(site, slow, co
     site.write(RESERVE // 2)
     site.patch(Backlog, "_measure", lambda *arguments: visits.append(1) or measure(*arguments))
     request = wire.produce_request(TP.topic, wire.batch([b"v"]), acks=1)
+    for broker in site.cluster.brokers.values():
+        broker.server.context.holds.max_ms = 0
     responses = site.run(lambda client: [client.ask(1, request, 9) for _ in range(40)])
     assert {each.responses[0].partition_responses[0].error_code for each in responses} == {code}
     assert len(visits) < 20
     held.clear()
     site.cluster.runtime.run_for(400)
     assert site.write().error_code == E.NONE
+
+
+@pytest.mark.parametrize("acks", [0, 1, -1])
+def test_writes_wait_whole_and_in_order_for_followers_that_have_yet_to_copy(site, acks):
+    other = CreatableTopic(name="other", num_partitions=-1, replication_factor=-1)
+    other.assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=[1])]
+    other.configs = [CreatableTopicConfig(name="segment.bytes", value=str(1 << 20))]
+    site.ask(4, CreateTopicsRequest(topics=[other], timeout_ms=3_000), 4)
+    site.leave(TIGHT, 2, 3)
+    held, logs = site.hold_back(2, 3), [site.log(1), *site.cluster.brokers[1].server.log_manager.logs_by_topic("other")]
+    sizes = [RESERVE // 2, *range(1, 7)]
+
+    def send(client):
+        connection = client.connection(1)
+        for size in sizes:
+            request = wire.produce_request("other", wire.batch([bytes(size)]), acks=acks)
+            request.topic_data += wire.produce_request(TP.topic, wire.batch([bytes(size)])).topic_data
+            connection.send_request(request, 9, answered=acks != 0)
+        client.pause(300)
+        ends = [each.log_end_offset for each in logs]
+        held.clear()
+        responses = [connection.receive_response() for _ in sizes if acks]
+        client.pause(600)
+        return ends, {topic.partition_responses[0].error_code for each in responses for topic in each.responses}
+
+    ends, codes = site.run(send)
+    assert (ends, codes - {E.NONE}) == ([3, 1], set())
+    stored = [[len(each.value) for batch in read_batches(log, 1 << 20) for each in iter_records(batch)] for log in logs]
+    assert stored == [[1, 1, *sizes], sizes]
+
+
+def test_a_write_is_refused_when_its_hold_has_expired_unless_it_is_stored(site):
+    site.leave(TIGHT, 2, 3)
+    site.hold_back(2, 3)
+    producer = {"producer_id": 7, "producer_epoch": 0}
+    first = site.write(RESERVE // 2, base_sequence=0, **producer)
+    began_ms = site.cluster.brokers[1].server.clock.monotonic_ms()
+    refused = site.write(base_sequence=1, **producer)
+    assert site.cluster.brokers[1].server.clock.monotonic_ms() - began_ms >= 1_000
+    assert (refused.error_code, "yet to copy" in refused.error_message) == (E.NOT_ENOUGH_REPLICAS, True)
+    assert site.write(RESERVE // 2, base_sequence=0, **producer).base_offset == first.base_offset == 2
+
+
+def test_a_full_broker_is_known_as_such_in_a_new_session_and_only_while_it_is_full(site):
+    zk = site.cluster.brokers[4].server.context.zk
+
+    def full():
+        return site.run(lambda _: read_full_brokers(zk))
+
+    assert full() == set()
+    site.disks.leave(site.cluster.brokers[1].log_dirs[0], FULL)
+    site.leave(FULL, 2)
+    assert full() == {2}
+    site.cluster.zookeeper.expire(site.cluster.brokers[2].session.session_id)
+    site.cluster.runtime.run_for(5_000)
+    assert full() == {2}
+    site.leave(full_disks.ROOMY, 2)
+    assert full() == set()
 
 
 def test_leadership_does_not_move_back_and_forth_beside_another_release(site):

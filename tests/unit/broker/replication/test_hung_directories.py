@@ -230,7 +230,7 @@ def test_a_directory_that_is_blocked_for_a_moment_is_still_described(broker):
             check(broker.disks, passed_ms)
             assert broker.home.state.is_blocked
             broker.disks.clock = SimpleNamespace(monotonic_ms=lambda: 0, wait=SystemClock().wait)  # it stays patient
-            assert _space(broker.home).error_code == error
+            assert _space(broker.home, broker.disks.reserves, with_inodes=False).error_code == error
 
 
 def test_the_topic_id_that_a_follower_needs_is_not_synced_behind_slow_background_work(broker):

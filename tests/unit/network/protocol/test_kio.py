@@ -37,7 +37,14 @@ OWN_FIELDS = {
         "remove_set_aside",
         "include_file_systems",
     ),
-    "DescribeLogDirsResult": ("file_system", "deleting_bytes", "reserved_bytes", "resumes_at_bytes"),
+    "DescribeLogDirsResult": (
+        "file_system",
+        "deleting_bytes",
+        "reserved_bytes",
+        "resumes_at_bytes",
+        "total_inodes",
+        "usable_inodes",
+    ),
     "DescribeLogDirsResponse": (
         "remote_store",
         "remote_problem",
