@@ -361,6 +361,8 @@ MISTAKES: dict[str, Callable[[Place], tuple[int | None, str]]] = {
         "groups", "reset-offsets", "g", "--from-file", "-", stdin=b"there,0\n"
     ),
     "an argument is missing": lambda at: at.command("topics", "create"),
+    "a record is given as an argument": lambda at: at.command("produce", "orders", "hello"),
+    "a file is given as an argument": lambda at: at.command("produce", "orders", __file__),
     "the topic does not exist": lambda at: at.command("topics", "describe", "nothing-here"),
     "the topic already exists": lambda at: at.command("topics", "create", "there"),
     "the name of the topic is not legal": lambda at: at.command("topics", "create", "not legal"),

@@ -93,6 +93,13 @@ def test_stop_ends_only_the_chosen_cluster(tmp_path: Path) -> None:
             shown += os.read(ours, 4096)
         assert b"console: http://" in shown
         port = foreground.wait_ready()[1].rpartition(":")[2]
+        directory = next(each.directory for each in running_clusters() if each.ports == [int(port)])
+        for second in (["--port", port], ["--data-dir", f"{directory}/.", "--port", "0"]):
+            assert run("dev", "--brokers", "1", *second)[::2] == (
+                1,
+                f"odradek: a dev cluster is already running at {HOST}:{port}; use it, stop it with "
+                f"`odradek dev stop --port {port}`, or choose another {second[0]}\n",
+            )
         refused = run("dev", "stop")
         assert (refused.code, port in refused.err) == (2, True)
         assert run("dev", "stop", "--port", port).code == 0

@@ -167,6 +167,9 @@ THREE = "--from-beginning --max-messages 3"
         (f"--topic fixed {THREE} {ALL} --property key.separator=% --property null.literal=-", "%-%three\n"),
         (f"--topic fixed {THREE} --property print.key=true --property print.value=false", "a\nb\nnull\n"),
         (f"--topic fixed {THREE} --group @new --consumer-property group.protocol=consumer", "three\n"),
+        ("--topic fixed --partition 0 --offset 2 --max-messages -1 --timeout-ms 10000", "three\n"),
+        (f"--topic fixed {THREE} --timeout-ms -1", "three\n"),
+        ("--topic fixed --from-beginning --max-messages 0", ""),
         ("--topic fixed --partition 0 --offset earliest --max-messages 1", "café\n"),
         ("--topic fixed --partition 0 --offset 2 --max-messages 9 --timeout-ms 10000", "three\n"),
         (

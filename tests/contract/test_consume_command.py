@@ -37,8 +37,8 @@ def printed(cluster, *arguments):
     return done.out.splitlines()
 
 
-def running(cluster, *arguments, stdout=subprocess.PIPE):
-    return running_command("consume", "-b", cluster.bootstrap, *arguments, stdout=stdout)
+def running(cluster, *arguments, stdout=subprocess.PIPE, **streams):
+    return running_command("consume", "-b", cluster.bootstrap, *arguments, stdout=stdout, **streams)
 
 
 def write(cluster, topic, values, partition=0, **options):
@@ -184,6 +184,13 @@ class TestOutput:
         with terminal() as (screen, device), running(cluster, *arguments, stdout=device):
             assert Output(screen).wait_for(2) == [r"k\xff \x1b]0;title\x07 100% a\x1b=1,b=null", "null null "]
         with terminal() as (screen, device), running(cluster, odd, "-e", stdout=device):
+            assert Output(screen).wait_for(2) == [r"\x1b]0;title\x07 100%", "null"]
+
+    def test_a_terminal_is_told_that_it_waits_at_the_end(self, cluster, odd):
+        with terminal() as (screen, device), running(cluster, odd, stdout=device, stderr=device):
+            [said] = Output(screen).wait_for(1)
+        assert said.startswith("Waiting at the end for new records; add --from-beginning")
+        with terminal() as (screen, device), running(cluster, odd, "--from-beginning", stdout=device, stderr=device):
             assert Output(screen).wait_for(2) == [r"\x1b]0;title\x07 100%", "null"]
 
     @pytest.mark.parametrize("separator", ["", "%s", "{hex}", "\\n"])

@@ -41,6 +41,18 @@ class Line:
     def value(self, name: str, default: str = "") -> str:
         return self.given.get(name, [default])[0]
 
+    def number(self, name: str, default: int) -> int:
+        try:
+            return int(self.value(name, str(default)))
+        except ValueError:
+            raise CommandError(f"--{name} takes a whole number, not {self.value(name)!r}") from None
+
+    def typed_as(self, options: Sequence[str]) -> str | None:
+        """The flag that was translated into one of these options of ours."""
+        flags = self.tool.flags
+        found = (name for name in flags if name in self.given and flags[name].ours.partition("=")[0] in options)
+        return next((f"'--{name}'" for name in found), None)
+
     def is_true(self, key: str, default: str = "false") -> bool:
         """As in Kafka, any other value of the property than `true` is false."""
         return self.properties.get(key, default).strip().lower() == "true"

@@ -6,6 +6,7 @@ import contextlib
 import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
+from typing import Any
 
 import click
 
@@ -64,7 +65,11 @@ def _parsed(line: Line, *more: str) -> Iterator[click.Context]:
         if isinstance(command, click.Group):
             context = click.Context(command, context, name)
         else:
-            context = command.make_context(name, [*words, *more], context)
+            try:
+                context = command.make_context(name, [*words, *more], context)
+            except click.BadParameter as error:
+                error.param_hint = line.typed_as(error.param.opts if error.param else ()) or error.param_hint
+                raise
     with context:
         yield context
 
@@ -145,8 +150,11 @@ def _consume(line: Line) -> None:
         line.one_of("partition")
         line.one_of("offset", "from-beginning")
     start = {"earliest": ["--from-beginning"], "latest": []}.get(offset, [f"--offset={offset}"])
-    with _parsed(line, *start, "--", topic) as context:
-        options = dict(context.params)
+    # As in Kafka, -1 messages and any negative timeout mean no limit.
+    maximum, timeout_ms = line.number("max-messages", -1), line.number("timeout-ms", -1)
+    timeout = [f"--timeout-ms={max(timeout_ms, 1)}"] if timeout_ms >= 0 else []
+    with _parsed(line, *start, *timeout, "--", topic) as context:
+        options: dict[str, Any] = context.params | {"maximum": None if maximum == -1 else max(maximum, 0)}
         if options["group"] is None:
             options["group_protocol"] = None
         if "partition" in line.given and "from-beginning" not in line.given:  # auto.offset.reset does not apply

@@ -25,7 +25,7 @@ from odradek.cli._records.consuming.subscription import Subscription
 from odradek.cli._records.schema_options import decoders, decoding_options
 from odradek.cli._records.undecodable import Lenient, lenient
 from odradek.cli._terminal.option_types import Milliseconds, Offset
-from odradek.cli._terminal.output import is_for_people, item_format, prefer, warn
+from odradek.cli._terminal.output import is_for_people, item_format, note, prefer, warn
 from odradek.cli._terminal.signals import Interrupts
 from odradek.client.batches import MAX_FETCH_VERSION, MAX_WAIT_MS, PARTITION_BYTES
 from odradek.client.errors import CommandError
@@ -130,10 +130,20 @@ def print_records(
             session = Session(client, clock, subscription, wanted, warn, member, timeout_ms)
         with contextlib.closing(session), contextlib.suppress(KeyboardInterrupt):
             session.start()
+            if wanted == Range(LATEST, isolation_level=wanted.isolation_level) and sys.stderr.isatty():
+                note(_waiting(group, protocol))
             _print(session, printer, interrupts)
     if printer.failure is not None:
         raise printer.failure
     return interrupts.number
+
+
+def _waiting(group: str | None, protocol: str | None) -> str:
+    if protocol == "share":
+        return "Waiting for the group's records; end with Ctrl-C."
+    if group is not None:
+        return "Reading from the group's offsets; without any, it waits at the end unless you add --from-beginning."
+    return "Waiting at the end for new records; add --from-beginning for the earlier ones, or end with Ctrl-C."
 
 
 def _print(session: Session | ShareSession, printer: Printer, interrupts: Interrupts) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shlex
 import signal
 import sys
 from collections.abc import Callable, Iterator
@@ -56,7 +57,23 @@ _KEYS = ["retention.ms", "cleanup.policy", "message.timestamp.type"]
 _TIMEOUT_MS = 3_000
 
 
-@click.command("produce")
+class _Command(click.Command):
+    allow_extra_args = True
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Words after the topic are refused with the command line that was probably meant."""
+        rest = super().parse_args(ctx, args)
+        if rest and not ctx.resilient_parsing:
+            line = f"odradek produce {shlex.quote(ctx.params['topic'])}"
+            if all(map(os.path.isfile, rest)):
+                line += "".join(f" --file {shlex.quote(each)}" for each in rest)
+            else:
+                line = f"echo {shlex.quote(' '.join(rest))} | {line}"
+            raise CommandError(f"records come from standard input or --file, not from arguments: {line}", exit_code=2)
+        return rest
+
+
+@click.command("produce", cls=_Command)
 @click.argument("topic")
 @bootstrap_option
 @click.option(

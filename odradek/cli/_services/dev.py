@@ -25,11 +25,11 @@ from odradek.dev._channel import publish
 from odradek.dev._containers import DOCKER, ContainerListeners
 from odradek.dev._registry import DEFAULT_PORT, NEEDS_EXTRA, RegistrySockets, is_installed
 from odradek.dev._steering import Steering
-from odradek.dev.cluster import _QUICK_RESTARTS, READY_TIMEOUT_MS
+from odradek.dev.cluster import _QUICK_RESTARTS, HOST, READY_TIMEOUT_MS
 from odradek.dev.console_sockets import FIRST_PORT, bind_consoles
 from odradek.dev.control import ControlServer
 from odradek.dev.detach import READY, DetachedOutput, start_detached
-from odradek.dev.processes import free_ports
+from odradek.dev.processes import free_ports, is_listening
 from odradek.dev.running import TEMPORARY_PREFIX, RunningCluster, is_asked_to_stop, noted, running_clusters
 from odradek.dev.stop_request import StopRequest
 from odradek.dev.supervisor import DEFAULT, JAVA, PLAINTEXT, PROTOCOLS, SECURE, Plan, Supervisor
@@ -159,7 +159,7 @@ def _start(
     security = _protocol(security, secure=secure)
     _check_ports(port, brokers, registry_port, no_registry=no_registry)
     settings, topics = _settings(override), [InitialTopic.parse(each, brokers) for each in topic]
-    running_clusters()  # what others have left behind is removed
+    _refuse_a_second(range(port, port + brokers) if port else range(0), data_dir)
     # `dev stop` returns when the note in `outermost` is gone, so the temporary directory is removed first.
     with contextlib.ExitStack() as outermost, contextlib.ExitStack() as stack:
         temporary = stack.enter_context(
@@ -217,6 +217,22 @@ def _check_ports(port: int, brokers: int, registry_port: int | None, *, no_regis
     if port + brokers > 65_536:
         raise CommandError(
             f"--port {port} is too high for {counted(brokers, 'broker')}: the highest port is 65535", exit_code=2
+        )
+
+
+def _refuse_a_second(ports: range, data_dir: Path | None) -> None:
+    """Reading the notes also removes what other clusters have left behind. A note may come from another network
+    namespace, so its port counts only if it is taken here."""
+    for other in running_clusters():
+        if data_dir is not None and other.directory and data_dir.resolve() == Path(other.directory).resolve():
+            option = "--data-dir"
+        elif any(each in ports and is_listening(HOST, each) for each in other.ports):
+            option = "--port"
+        else:
+            continue
+        raise CommandError(
+            f"a dev cluster is already running at {other.bootstrap}; use it, stop it with "
+            f"`odradek dev stop --port {other.ports[0]}`, or choose another {option}"
         )
 
 

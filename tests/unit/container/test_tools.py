@@ -28,6 +28,8 @@ from tests.support.compose import DOCKER, services
         ("kafka-console-producer --topic t --producer-property partitioner.class=X", ["partitioner.class"]),
         ("kafka-console-consumer --topic t --formatter my.Own", ["my.Own", "odradek consume --format"]),
         ("kafka-console-consumer --topic t --key-deserializer my.Own", ["my.Own", "--schema-registry"]),
+        ("kafka-console-consumer --topic t --max-messages all", ["--max-messages takes a whole number"]),
+        ("kafka-console-producer --topic t --timeout soon", ["'--timeout'"]),
         ("kafka-console-consumer --include (", ["not a regular expression"]),
         ("kafka-consumer-groups --delete --group g --topic t", ["--topic is not supported with --delete"]),
     ],
