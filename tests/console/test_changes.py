@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import re
+from urllib.parse import quote
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -25,6 +26,8 @@ CHANGES = (
     "delete-topic",
     "alter-config",
     "delete-records",
+    "empty-topic",
+    "delete-group",
     "reset-offsets",
     "produce-record",
     "resend-record",
@@ -54,6 +57,7 @@ def test_a_topic_from_its_making_to_its_end(visit: Visit, cluster: Cluster) -> N
     dialog.get_by_label("Configuration").fill("retention.ms=3600000")
     dialog.get_by_role("button", name="Create").click()
     page.wait_for_selector('body[data-shown="/topics/made-here"]', state="attached")
+    page.get_by_role("link", name="Partitions").click()
     assert len(rows(page, "Partitions")) == 2
     visit.page.get_by_role("link", name="Configuration").click()
     row = page.locator(".tbody .row", has_text="retention.ms").first
@@ -88,7 +92,7 @@ def test_offsets_are_shown_before_they_are_set(visit: Visit) -> None:
 
 
 def test_records_are_deleted_up_to_an_offset(visit: Visit) -> None:
-    page = visit.open("/topics/clicks")
+    page = visit.open("/topics/clicks?tab=partitions")
     page.get_by_role("button", name="Delete records").click()
     dialog = page.get_by_role("dialog")
     dialog.get_by_label("Partition").select_option("1")
@@ -99,12 +103,70 @@ def test_records_are_deleted_up_to_an_offset(visit: Visit) -> None:
     assert rows(page, "Partitions")[1][4] == "30"
 
 
+def confirm(page: Page, action: str, name: str) -> Locator:
+    page.get_by_role("button", name=action).click()
+    dialog = page.get_by_role("dialog")
+    dialog.get_by_label("to confirm").fill(name)
+    dialog.get_by_role("button", name=action).click()
+    return dialog
+
+
+def refusal(page: Page, action: str, name: str) -> str:
+    dialog = confirm(page, action, name)
+    text = dialog.locator(".note").inner_text()
+    dialog.get_by_role("button", name="Cancel").click()
+    return text
+
+
+def test_a_topic_opens_on_its_newest_records_and_is_emptied(visit: Visit, cluster: Cluster) -> None:
+    topic = cluster.create_topic("looped", partitions=7)
+    page = visit.open(f"/topics/{topic}")
+    expect(page.get_by_text("This topic has no records")).to_be_visible()
+    producer = Producer({"bootstrap.servers": cluster.bootstrap})
+    for number in range(140):
+        producer.produce(topic, value=f"<b>{number}", partition=number % 7, timestamp=4_000_000_000_000 + number)
+    assert producer.flush(60) == 0
+    expect(page.locator(".tfoot")).to_have_text("100 records")
+    expect(page.locator(".tbody .row").first).to_contain_text("<b>139")
+    page.locator(".tbody .row").first.click()
+    expect(page.get_by_role("complementary", name="Record")).to_contain_text("<b>139")
+    visit.open(f"/topics/{topic}")
+    assert "repeat the name" in refusal(page, "Empty topic", "loop")
+    assert stat(page, "Offsets held") == "140"
+    confirm(page, "Empty topic", topic)
+    expect(page.get_by_text("This topic has no records")).to_be_visible()
+    assert [row[4:6] for row in rows(visit.open(f"/topics/{topic}?tab=partitions"), "Partitions")] == [["20", "20"]] * 7
+
+
+def test_a_compacted_topic_is_not_emptied(visit: Visit) -> None:
+    told = refusal(visit.open("/topics/__consumer_offsets"), "Empty topic", "__consumer_offsets")
+    assert "Emptied 0 of" in told
+
+
+def test_a_group_is_deleted_once_it_has_no_members(visit: Visit, cluster: Cluster) -> None:
+    group = "a/b <i>"
+    member = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "auto.offset.reset": "earliest"})
+    try:
+        member.subscribe(["orders"])
+        assert member.poll(60) is not None
+        page = visit.open(f"/groups/{quote(group, safe='')}")
+        assert "stop its consumers" in refusal(page, "Delete group", group)
+    finally:
+        member.close()
+    assert "repeat the name" in refusal(page, "Delete group", "a")
+    confirm(page, "Delete group", group)
+    page.wait_for_selector('body[data-shown="/groups"]', state="attached")
+    assert group not in [row[0] for row in rows(page, "Groups")]
+
+
 def test_where_they_are_not_allowed_there_is_no_way_to_them(browser: Browser, cluster: Cluster) -> None:
     with Visit.of(browser, console_of(cluster, 1)) as visit:
         page = visit.open("/topics")
         expect(page.get_by_role("button", name="Create topic")).to_have_count(0)
         visit.open("/topics/orders")
-        expect(page.get_by_role("button", name=re.compile("Delete|Change|Produce"))).to_have_count(0)
+        expect(page.get_by_role("button", name=re.compile("Delete|Empty|Change|Produce"))).to_have_count(0)
+        visit.open("/groups/billing")
+        expect(page.get_by_role("button", name="Delete group")).to_have_count(0)
         visit.open("/records?topic=orders")
         expect(page.get_by_role("button", name="Produce record")).to_have_count(0)
     _, token = asked(cluster, 1, "session", {})
@@ -221,7 +283,7 @@ def test_throughput_covers_the_partitions_of_every_broker(visit: Visit, cluster:
     page = visit.page
     page.clock.install(time=0)
     page.clock.pause_at(3600)
-    visit.open(f"/topics/{topic}")
+    visit.open(f"/topics/{topic}?tab=partitions")
     assert {row[2] for row in rows(page, "Partitions")} == {"0", "1", "2"}
     records, size = (page.locator(".throughput .stat").nth(number) for number in range(2))
     expect(records).to_contain_text("measuring")

@@ -118,7 +118,7 @@ class TestDigits:
         turn(page, "Older")
         assert [row[2] for row in shown(page)] == [f"{FAR:,}", f"{FAR + 1:,}"]
         assert [json.loads(line)["offset"] for line in exported(page).read_text().splitlines()] == [FAR, FAR + 1]
-        visit.open("/topics/far")
+        visit.open("/topics/far?tab=partitions")
         assert (stat(page, "Offsets held"), rows(page, "Partitions")[0][4]) == ("3", f"{FAR:,}")
         button(page, "Delete records").click()
         page.get_by_label("Before offset").fill(str(FAR + 2))

@@ -128,7 +128,7 @@ def test_a_broker_that_is_down_and_comes_back(visit: Visit, cluster: Cluster) ->
             visit.open(view)
             expect(page.get_by_role("heading", level=1)).to_be_visible()
         expect(page.locator(".replica.away")).to_have_count(0)
-        visit.open("/topics/orders")
+        visit.open("/topics/orders?tab=partitions")
         expect(page.locator(".replica.away")).to_have_count(6)
     finally:
         away.start()

@@ -14,6 +14,7 @@ from odradek.dev.processes import free_ports
 from odradek.network.protocol.messages import alter_client_quotas as quotas
 from odradek.network.protocol.messages.create_acls import AclCreation
 from tests.console.content import HARM
+from tests.console.test_changes import refusal
 from tests.console.test_views import rows
 from tests.console.visit import Visit
 from tests.support import wire
@@ -183,6 +184,18 @@ def test_a_record_is_produced_as_the_user(
     page.get_by_role("button", name="Produce record").click()
     page.get_by_role("dialog").get_by_role("button", name="Produce").click()
     expect(page.get_by_text(outcome)).to_be_visible()
+
+
+def test_emptying_and_deleting_need_the_users_rights(guarded_visit: Visit, guarded: Cluster) -> None:
+    add_acls(guarded, ("User:alice", ALLOW, DESCRIBE, GROUP, "kept", LITERAL))
+    consumer = Consumer({"bootstrap.servers": guarded.bootstrap, "group.id": "kept"})
+    consumer.commit(offsets=[TopicPartition("hidden", 0, 0)], asynchronous=False)
+    consumer.close()
+    page = logged_in(guarded_visit, "alice", USERS["alice"])
+    guarded_visit.open("/topics/seen")
+    assert "TOPIC_AUTHORIZATION_FAILED" in refusal(page, "Empty topic", "seen")
+    guarded_visit.open("/groups/kept")
+    assert "GROUP_AUTHORIZATION_FAILED" in refusal(page, "Delete group", "kept")
 
 
 def test_acls_quotas_and_consumers_need_the_users_rights(guarded_visit: Visit, guarded: Cluster) -> None:

@@ -15,6 +15,7 @@ from tests.support.cluster import Cluster
 VIEWS = (
     "/", "/brokers/0", "/topics", "/topics/orders", "/partitions", "/groups", "/groups/billing", "/transactions",
     f"/transactions/{OPEN_TRANSACTION}", "/topics/orders?tab=consumers", "/acls", "/quotas",
+    "/topics/orders?tab=partitions",
 )  # fmt: skip
 
 
@@ -83,7 +84,7 @@ class TestTopics:
         assert [row[0] for row in rows(page, "Topics")] == ["orders"]
 
     def test_one_topic_with_leaders_copies_and_offsets(self, visit: Visit) -> None:
-        page = visit.open("/topics/orders")
+        page = visit.open("/topics/orders?tab=partitions")
         found = rows(page, "Partitions")
         assert [row[0] for row in found] == ["0", "1", "2", "3", "4", "5"]
         assert sum(int(row[5]) for row in found) == 400

@@ -63,10 +63,10 @@ def test_a_client_of_kafka_gets_no_extra_field(cluster):
 
 def test_the_console(cluster):
     with running_browser() as browser, Visit.of(browser, console_of(cluster)) as visit:
-        page, expected = visit.open("/topics/tiered"), ["29.5 KiB", "29.5 KiB", "19.7 KiB"]
+        page, expected = visit.open("/topics/tiered?tab=partitions"), ["29.5 KiB", "29.5 KiB", "19.7 KiB"]
         assert rows(page, "Partitions")[0][6:9] == expected
         assert rows(page, "Partitions")[0][9].endswith("s")
         assert [stat(page, label) for label in ("Local size", "Remote size", "Upload lag")] == expected
-        page = visit.open("/topics/plain")
+        page = visit.open("/topics/plain?tab=partitions")
         assert stat(page, "Size") == "0 B"
         assert len(rows(page, "Partitions")[0]) == 8

@@ -6,6 +6,8 @@ The first request is the JSON of `Settings`; each later one is a framed key or v
 
 from __future__ import annotations
 
+import contextlib
+import importlib
 import json
 import struct
 from enum import IntEnum
@@ -22,6 +24,17 @@ from odradek.schemas.values import RegistryError, SchemaError, ValueDecoder
 MAX_RESULT_BYTES = 1 << 20
 MAX_RESULT_VALUES = 100_000
 MAX_CATALOG_BYTES = 8 << 20
+_START_MS = 60_000
+"""How long the process may take to become ready."""
+_LIBRARIES = (
+    "fastavro",
+    "google.protobuf.descriptor_pb2",
+    "google.protobuf.json_format",
+    "grpc_tools.protoc",
+    "odradek.broker.console._schemas.catalog",
+    "odradek.schemas._json_validation",
+    "re2",
+)
 
 RESPONSE = struct.Struct(">BII")
 """The outcome, the number of JSON values in the body, and its length."""
@@ -78,9 +91,17 @@ def _look_up(registry: HttpRegistry, request: bytes) -> bytes:
     return _response(Outcome.DONE, body)
 
 
+def _load_libraries() -> None:
+    """The codecs import these at their first use, which would count against that record's time."""
+    for name in _LIBRARIES:
+        with contextlib.suppress(ImportError):  # the codec that needs it says so
+            importlib.import_module(name)
+
+
 def _serve(requests: BinaryIO, responses: BinaryIO) -> None:
     settings = Settings(*json.loads(read_request(requests)))
-    set_alarm(settings.record_ms)
+    set_alarm(_START_MS)
+    _load_libraries()
     try:
         registry = open_registry(settings.registry, user=settings.user, password=settings.password, ca=settings.ca)
     except RegistryError as error:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from odradek.broker.console.records.schema_process import (
+    _START_MS,
     MAX_CATALOG_BYTES,
     MAX_RESULT_BYTES,
     MEMORY_BYTES,
@@ -51,6 +52,7 @@ class _Call:
     """The remaining budget of one `decode_many`."""
 
     deadline_ms: int
+    has_used_child: bool = False
     bytes_left: int = MAX_CALL_BYTES
     values_left: int = MAX_CALL_VALUES
     registry_failures: dict[bytes, str] = field(default_factory=dict)
@@ -60,7 +62,8 @@ class _Call:
 class SchemaWorker:
     """Thread-safe. The child process starts with the first framed value, and again after it has been killed.
 
-    A call takes at most `deadline_ms`, including the wait for other calls, and one value at most `record_ms`.
+    A call takes at most `deadline_ms`, including the wait for other calls, and one value at most `record_ms`. The start
+    of the child counts against neither, unless one of the call's own values has ended the previous child.
     """
 
     def __init__(
@@ -171,8 +174,17 @@ class SchemaWorker:
         return reason
 
     def _connection(self, call: _Call) -> socket.socket:
+        is_first, call.has_used_child = not call.has_used_child, True
         if self._child is not None and self._child[0].poll() is None:
             return self._child[1]
+        if not is_first:
+            return self._start(call.deadline_ms)
+        began_ms = self._clock.monotonic_ms()
+        connection = self._start(began_ms + _START_MS)
+        call.deadline_ms += self._clock.monotonic_ms() - began_ms
+        return connection
+
+    def _start(self, deadline_ms: int) -> socket.socket:
         self._stop()
         try:
             ours, its = socket.socketpair()
@@ -185,7 +197,7 @@ class SchemaWorker:
                     raise
         except OSError as error:
             raise _ChildError(f"the decoding process cannot be started: {error}") from None
-        outcome, _, body = self._exchange(ours, json.dumps(self._settings).encode(), call.deadline_ms)
+        outcome, _, body = self._exchange(ours, json.dumps(self._settings).encode(), deadline_ms)
         if outcome != Outcome.DONE:
             self._stop()
             raise _ChildError(body.decode())

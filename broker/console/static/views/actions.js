@@ -87,6 +87,32 @@ export function deleteRecords(topic, latest, done) {
   });
 }
 
+export function emptyTopic(topic, done) {
+  ask({
+    title: `Empty ${topic}?`, action: "Empty topic", danger: true,
+    text: "The records of all partitions will be permanently deleted. The topic and its configuration remain, and offsets continue where they are.",
+    fields: [field("Type the topic name to confirm", { name: "confirm", required: true, autofocus: true })],
+    send: async (data) => {
+      await post("empty-topic", { topic, confirm: data.get("confirm") });
+      say(`Emptied topic ${topic}.`);
+      await done();
+    },
+  });
+}
+
+export function deleteGroup(group) {
+  ask({
+    title: `Delete ${group}?`, action: "Delete group", danger: true,
+    text: "The group and its offsets will be permanently deleted. It must have no members.",
+    fields: [field("Type the group name to confirm", { name: "confirm", required: true, autofocus: true })],
+    send: async (data) => {
+      await post("delete-group", { group, confirm: data.get("confirm") });
+      say(`Deleted group ${group}.`);
+      location.hash = "#/groups";
+    },
+  });
+}
+
 const TARGETS = [["to_earliest", "Earliest"], ["to_latest", "Latest"], ["to_offset", "An offset"], ["to_datetime", "A time"], ["shift_by", "Shift by a number of records"]];
 const REDELIVERY = "All records from the new start offset on are delivered again, also those that were accepted. ";
 

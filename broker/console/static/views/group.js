@@ -83,7 +83,10 @@ export async function show({ page, life, args, facts }) {
   let latest = null;
   let tables = null;
   const sections = h("div", { class: "sections" });
-  const tools = facts.write ? h("button", { type: "button", onclick: async () => (await import("./actions.js")).resetOffsets(id, latest, load) }, "Reset offsets") : null;
+  const tools = facts.write ? [
+    h("button", { type: "button", onclick: async () => (await import("./actions.js")).resetOffsets(id, latest, load) }, "Reset offsets"),
+    h("button", { type: "button", class: "danger", onclick: async () => (await import("./actions.js")).deleteGroup(id) }, "Delete group"),
+  ] : null;
   const sub = h("span");
   replace(page, head({ crumb: ["Groups", "#/groups"], title: id, sub, tools }), notices.element, numbers, sections);
 

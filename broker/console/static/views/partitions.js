@@ -16,10 +16,10 @@ export async function show({ page, main, life }) {
   const notices = new Notices();
   let partitions = [];
   const table = new Table({
-    label: "Partitions", life, key: (row) => `${row.topic}-${row.partition}`, open: (row) => topicAddress(row.topic),
+    label: "Partitions", life, key: (row) => `${row.topic}-${row.partition}`, open: (row) => topicAddress(row.topic, { tab: "partitions" }),
     foot: (rows) => (rows.length === partitions.length ? plural(rows.length, "partition") : `${count(rows.length)} of ${plural(partitions.length, "partition")}`),
     columns: [
-      { key: "topic", label: "Topic", width: "minmax(0, 3fr)", cell: (row) => h("a", { class: "name", href: topicAddress(row.topic), title: row.topic }, row.topic) },
+      { key: "topic", label: "Topic", width: "minmax(0, 3fr)", cell: (row) => h("a", { class: "name", href: topicAddress(row.topic, { tab: "partitions" }), title: row.topic }, row.topic) },
       { key: "partition", label: "Partition", width: "84px", phoneWidth: "56px", num: true },
       { key: "state", label: "State", width: "minmax(110px, 1fr)", phone: false, value: trouble, cell: partitionState },
       { key: "leader", label: "Leader", width: "80px", phone: false, num: true, cell: (row) => leader(row.leader) },

@@ -3,18 +3,17 @@
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { integer } from "../lib/exact.js";
-import { count, plural, time } from "../lib/format.js";
-import { unescaped } from "../lib/json.js";
+import { count, plural } from "../lib/format.js";
 import { idOf, Pager } from "../lib/pager.js";
 import { current, setParameters } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, Notices, say } from "../lib/widgets.js";
-import { detail, outcomeTag } from "./record.js";
+import { detail } from "./record.js";
 import { form, question } from "./record_form.js";
+import { COLUMNS, warnings } from "./record_rows.js";
 
 export const title = "Records";
 const TAIL_MS = 1000;
-const MAX_PROBLEMS = 3;
 // Only a page that takes longer than this offers Stop.
 const PATIENCE_MS = 300;
 
@@ -31,13 +30,7 @@ export async function show({ page, main, life, facts }) {
   const table = new Table({
     label: "Records", life, fixed: true, key: idOf, open: (row) => (openRecord(row), null),
     onHere: (row) => !aside.hidden && row && openRecord(row),
-    columns: [
-      { key: "time", label: "Time", width: "184px", phone: false, cell: (row) => h("span", { class: "mono muted" }, time(row.time)) },
-      { key: "partition", label: "Part.", width: "44px", phoneWidth: "36px", num: true },
-      { key: "offset", label: "Offset", width: "84px", phoneWidth: "64px", num: true, cell: (row) => count(row.offset) },
-      { key: "key", label: "Key", width: "minmax(0, 1fr)", cell: (row) => (row.unreadable ? "" : preview(row.key)) },
-      { key: "value", label: "Value", width: "minmax(0, 3fr)", phoneWidth: "minmax(0, 1.6fr)", cell: valueCell },
-    ],
+    columns: COLUMNS,
     empty: h("div"),
   });
   const older = h("button", { type: "button", disabled: true, onclick: () => turn("older") }, "Older");
@@ -212,17 +205,6 @@ export async function show({ page, main, life, facts }) {
   life.every(TAIL_MS, follow);
 }
 
-function warnings({ last, unsearched, schemaProblem, wasRecreated }) {
-  return [
-    wasRecreated && "The topic was deleted and created again. These are the new topic's records.",
-    ...Object.entries(last.problems).slice(0, MAX_PROBLEMS).map(([partition, text]) => `Partition ${partition}: ${text}`),
-    Object.keys(last.problems).length > MAX_PROBLEMS && `In all, ${plural(Object.keys(last.problems).length, "partition")} cannot be read.`,
-    schemaProblem && `Some keys or values could not be decoded with the schema registry and are shown as bytes: ${schemaProblem}`,
-    unsearched && `Too large for this filter, and not searched: ${plural(unsearched, "record")}.`,
-    last.left_out && `Not shown: the last ${plural(last.left_out, "partition")}. Select a partition to see its records.`,
-  ].filter(Boolean).map((text) => ["warn", text]);
-}
-
 // How far a search has come. It claims the end only if every partition was read.
 function extent({ last, hasMore, isBackward, progress }, state) {
   if (state === "running") return `, searching (${Math.floor(100 * progress)} %)`;
@@ -238,19 +220,4 @@ function absence({ last, hasMore, offsets, isBackward }, state, isFiltered) {
   if (hasMore) return ["Nothing found so far", `${isBackward ? "Older" : "Newer"} continues from here.`];
   if (offsets === 0) return ["This topic has no records", "Send one with odradek produce TOPIC or any producer. With Live on, it appears immediately."];
   return isFiltered ? ["No matches", "A record must match all of the filters."] : ["No records here", "Choose another start, or turn on Live to wait for new records."];
-}
-
-function valueCell(row) {
-  if (row.unreadable) return h("span", { class: "warn" }, `Not read: ${row.unreadable}`);
-  const mark = outcomeTag(row);
-  return mark ? h("span", { class: `outcome-${row.transaction}` }, mark, preview(row.value)) : preview(row.value);
-}
-
-function preview(part) {
-  if (part === null) return h("span", { class: "faint" }, "null");
-  if (part.size === 0) return h("span", { class: "faint" }, "empty");
-  const text = part.form === "hex" ? part.text.split("\n", 1)[0].replace(/^\w+ {2}/, "") : part.text;
-  // A long value arrives cut, and so as text.
-  const isJson = part.form === "json" || (part.cut && /^[{[]/.test(text));
-  return h("span", { class: "mono" }, (isJson ? unescaped(text) : text).slice(0, 240).replace(/\s+/g, " "));
 }

@@ -1,4 +1,4 @@
-// One topic: its partitions, and its configuration.
+// One topic: its newest records, partitions, consumers and configuration.
 
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
@@ -9,10 +9,12 @@ import { Table } from "../lib/table.js";
 import { empty, head, leader, Notices, replicas, stats, tabs } from "../lib/widgets.js";
 import { configTable } from "./configs.js";
 import { consumerTable } from "./consumers.js";
+import { newestRecords } from "./newest.js";
 import { partitionState } from "./partitions.js";
 import { throughput } from "./throughput.js";
 
 export const title = "Topic";
+const TABS = [["records", "Newest records"], ["partitions", "Partitions"], ["consumers", "Consumers"], ["configs", "Configuration"]];
 const TIER_COLUMNS = [
   { key: "remote_size", label: "Remote size", width: "100px", phone: false, num: true, cell: (row) => bytes(row.remote_size) },
   { key: "upload_lag", label: "Upload lag", width: "96px", phone: false, num: true, cell: (row) => bytes(row.upload_lag) },
@@ -21,7 +23,7 @@ const TIER_COLUMNS = [
 
 export async function show({ page, life, args, facts }) {
   const { name } = args;
-  const tab = current().parameters.get("tab") ?? "partitions";
+  const tab = current().parameters.get("tab") ?? "records";
   const notices = new Notices();
   const numbers = h("div");
   let latest = null;
@@ -44,18 +46,20 @@ export async function show({ page, life, args, facts }) {
   const tieredColumns = columns.flatMap((column) => (column.key === "size" ? [{ ...column, label: "Local size" }, ...TIER_COLUMNS] : column));
   const configs = configTable(life, () => latest?.configs, facts.write ? async (row) => (await import("./actions.js")).alterConfig(name, row, load) : null);
   const consumers = tab === "consumers" ? consumerTable(life, name) : null;
+  const newest = tab === "records" ? newestRecords(life, name) : null;
   const rates = throughput();
   const produce = facts.write ? h("button", { type: "button", onclick: async () => (await import("./produce.js")).produceRecord({ topic: name, maxBytes: facts.max_record_bytes, schemas: facts.schema_registry, done: load }) }, "Produce record") : null;
   const tools = [
     h("a", { class: "button", href: address("/records", { topic: name, start: "end" }) }, "Records"),
     produce,
     facts.write ? h("button", { type: "button", onclick: async () => (await import("./actions.js")).deleteRecords(name, latest, load) }, "Delete records") : null,
+    facts.write ? h("button", { type: "button", onclick: async () => (await import("./actions.js")).emptyTopic(name, load) }, "Empty topic") : null,
     facts.write ? h("button", { type: "button", class: "danger", onclick: async () => (await import("./actions.js")).deleteTopic(name) }, "Delete topic") : null,
   ];
   const sub = h("span", { class: "mono faint" });
   replace(page, head({ crumb: ["Topics", "#/topics"], title: name, sub, tools }), notices.element, numbers, rates.element,
-    tabs([["partitions", "Partitions", topicAddress(name)], ["consumers", "Consumers", topicAddress(name, { tab: "consumers" })], ["configs", "Configuration", topicAddress(name, { tab: "configs" })]], tab),
-    tab === "configs" ? configs.element : (consumers ?? table).element);
+    tabs(TABS.map(([key, label]) => [key, label, topicAddress(name, { tab: key === "records" ? "" : key })]), tab),
+    tab === "configs" ? configs.element : (newest ?? consumers ?? table).element);
   async function load() {
     const askedAt = performance.now();
     try {
@@ -95,6 +99,8 @@ export async function show({ page, life, args, facts }) {
     }
     table.setRows(partitions);
     configs.draw();
+    // A slow read must not hold up the page's figures.
+    newest?.load(partitions);
   }
 
   await life.every(4000, load);

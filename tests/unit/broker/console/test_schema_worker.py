@@ -139,6 +139,24 @@ def test_a_costly_value_costs_only_its_own_record(make_worker, schemas, data, re
     assert before == after == SEVEN
 
 
+SLOW_IMPORTS = """
+import sys, time
+class Slow:
+    def find_spec(self, name, *_):
+        if name in ("fastavro", "grpc_tools", "jsonschema"):
+            time.sleep(2)
+sys.meta_path.insert(0, Slow())
+"""
+
+
+def test_a_slow_start_counts_against_no_limit(make_worker, schemas, tmp_path, monkeypatch):
+    (tmp_path / "sitecustomize.py").write_text(SLOW_IMPORTS)
+    monkeypatch.syspath_prepend(tmp_path)
+    worker = make_worker(schemas, deadline_ms=5000, record_ms=1900)
+    decoded = worker.decode_many([GOOD, framed(2, b"\0\n\1a"), framed(3, b'"a"')])
+    assert decoded == [SEVEN, Decoded({"s": "a"}, 2, "PROTOBUF"), Decoded("a", 3, "JSON")]
+
+
 def test_a_registry_that_never_responds(make_worker, silent):
     """Without the deadline of the call, this would take hours."""
     worker = make_worker(silent[1], deadline_ms=1500)
