@@ -129,21 +129,41 @@ class MarkerManager:
         self._unfinished: list[PendingMarkers] = []
         self._pending: dict[int, set[PendingMarkers]] = {}
         self._task: ScheduledTask | None = None
+        self._is_running = False
         self._has_several_disks = _has_several_disks
         metrics.gauge(_GROUP, _TYPE, "UnknownDestinationQueueSize", self._without_leader)
         metrics.gauge(_GROUP, _TYPE, "LogAppendRetryQueueSize", lambda: len(self._unfinished))
 
     def startup(self) -> None:
-        """Begin the regroup rounds."""
-        self._task = self._scheduler.schedule(
-            "transaction-marker-regroup", self.regroup, REGROUP_INTERVAL_MS, REGROUP_INTERVAL_MS
-        )
+        """Allow the regroup rounds, which run only while something waits for one."""
+        with self._lock:
+            self._is_running = True
+        self._again()
 
     def shutdown(self) -> None:
         """Stop all threads; what is unfinished is the successor's, who finds the decision in the log."""
-        if self._task is not None:
-            self._task.cancel()
+        with self._lock:
+            self._is_running = False
+        self._again()
         self._workers.shutdown()
+
+    def _again(self, entries: Iterable[_Entry] = (), unfinished: Iterable[PendingMarkers] = ()) -> None:
+        """Leave these to the next round, and keep the rounds scheduled for as long as they have work."""
+        with self._lock:
+            self._regroup += entries
+            self._unfinished += unfinished
+            has_work = self._is_running and bool(self._regroup or self._unfinished)
+            if has_work and self._task is None:
+                self._task = self._scheduler.schedule(
+                    "transaction-marker-regroup", self._round, REGROUP_INTERVAL_MS, REGROUP_INTERVAL_MS
+                )
+            elif not has_work and self._task is not None:
+                self._task.cancel()
+                self._task = None
+
+    def _round(self) -> None:
+        self.regroup()
+        self._again()
 
     # --- in ---
 
@@ -181,8 +201,7 @@ class MarkerManager:
             else:
                 by_leader.setdefault(leader, []).append(partition)
         if homeless:
-            with self._lock:
-                self._regroup.append(_Entry(pending, homeless, without_leader=True))
+            self._again([_Entry(pending, homeless, without_leader=True)])
         for leader, owned in by_leader.items():
             with self._lock:
                 self._queues.setdefault(leader, []).append(_Entry(pending, owned))
@@ -201,8 +220,7 @@ class MarkerManager:
         try:
             response = self._transport(broker_id, request)
         except Exception as error:
-            with self._lock:
-                self._regroup.extend(entries)
+            self._again(entries)
             if not isinstance(error, OSError):
                 raise
             logger.info("transaction markers to broker %d failed, trying again: %s", broker_id, error)
@@ -223,8 +241,7 @@ class MarkerManager:
             try:
                 act(entry)
             except Exception as error:
-                with self._lock:
-                    self._regroup.append(entry)
+                self._again([entry])
                 failed = error
         if failed is not None:
             raise failed
@@ -256,8 +273,7 @@ class MarkerManager:
                     )
                 again.append(partition)
         if again:
-            with self._lock:
-                self._regroup.append(_Entry(pending, again))
+            self._again([_Entry(pending, again)])
         self._done(pending, done)
 
     def _done(self, pending: PendingMarkers, partitions: list[TopicPartition]) -> None:
@@ -279,8 +295,7 @@ class MarkerManager:
     def _store_completion(self, pending: PendingMarkers) -> None:
         def stored(error: ErrorCode) -> None:
             if error is ErrorCode.COORDINATOR_NOT_AVAILABLE:
-                with self._lock:
-                    self._unfinished.append(pending)
+                self._again(unfinished=[pending])
             else:
                 self._forget(pending)
 

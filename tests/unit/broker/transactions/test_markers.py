@@ -51,6 +51,21 @@ def test_failed_markers_go_to_the_current_leader(cluster: Cluster, failure: Erro
     assert cluster.state is S.COMPLETE_COMMIT  # type: ignore[comparison-overlap]
 
 
+def test_rounds_are_scheduled_only_while_markers_wait(cluster: Cluster) -> None:
+    cluster.advance(100)
+    idle = cluster.scheduler.size
+    for _ in range(2):
+        producer = cluster.begin(T0)
+        cluster.leaders.leader[T0] = None
+        cluster.end(producer, commit=True)
+        cluster.advance(500)
+        assert cluster.scheduler.size == idle + 1
+        cluster.leaders.leader[T0] = 1
+        cluster.advance(100)
+        cluster.deliver_markers()
+        assert (cluster.state, cluster.scheduler.size) == (S.COMPLETE_COMMIT, idle)
+
+
 def test_markers_survive_an_error_that_nobody_expects(cluster: Cluster) -> None:
     producer = cluster.begin(T0)
     cluster.marker_errors[T0] = [ValueError("planted")]
