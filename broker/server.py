@@ -67,6 +67,7 @@ from odradek.broker.registration import broker_id_on_disk
 from odradek.broker.replication._health.last_run import Stop, resume
 from odradek.broker.replication._health.stalls import is_counted_on
 from odradek.broker.replication.log_dirs.failure_queue import LogDirFailures
+from odradek.broker.requests._loopback_hint import LoopbackHint
 from odradek.broker.requests._read_ahead import ReadAhead
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
@@ -229,7 +230,7 @@ class BrokerServer:
         self.descriptors = DescriptorBudget(raise_descriptor_limit(), config)
         context.config, context.clock, context.chance, context.metrics = config, self.clock, self.chance, self.metrics
         context.read_ahead = ReadAhead(config.get_int("odradek.max.in.flight.writes.per.connection"))
-        context.client_faults = News(self.clock)
+        context.client_faults, context.loopback_hint = News(self.clock), LoopbackHint(config)
         context.workers = Workers(self.metrics, after_step=context.action_queue.run)
         context.telemetry = make_telemetry(context)
 

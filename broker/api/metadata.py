@@ -89,6 +89,7 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse | None:
     if snapshot._standings and is_tagged(request):
         _add_standings(snapshot, topics)
     nodes = snapshot.nodes(call.connection.listener_name)
+    broker.loopback_hint.consider(call.connection)
     cluster_operations = NOT_ASKED
     if request.include_cluster_authorized_operations and 8 <= version <= 10:
         cluster_operations = operations_on_cluster(call)

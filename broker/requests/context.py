@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.broker.metrics import MetricsRegistry
     from odradek.broker.quotas.quotas import Quotas
+    from odradek.broker.requests._loopback_hint import LoopbackHint
     from odradek.broker.security.peers import PeerSecurity
     from odradek.broker.security.tokens.manager import TokenManager
     from odradek.broker.telemetry.telemetry import ClientTelemetry
@@ -58,6 +59,7 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
     clock: Clock
     client_faults: News
     """What is wrong with clients, which ask again and again: for the log."""
+    loopback_hint: LoopbackHint
     chance: Chance
     metrics: MetricsRegistry
     metadata_cache: MetadataCache

@@ -25,6 +25,7 @@ def update(cache, brokers, **leaders):
 def test_a_topic_is_encoded_again_only_when_it_or_the_brokers_change(version):
     cache = MetadataCache(1)
     broker = SimpleNamespace(metadata_cache=cache, cluster_id="c", authorizer=SimpleNamespace(allows_everything=True))
+    broker.loopback_hint = SimpleNamespace(consider=lambda connection: None)
 
     def ask(listener="PLAINTEXT"):
         connection = SimpleNamespace(listener_name=listener)
