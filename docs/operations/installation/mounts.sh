@@ -20,7 +20,10 @@ require() {
 # The service itself reports a missing file.
 [ -e "$1" ] || exit 0
 settings=$(sed -zE 's/^\xef\xbb\xbf//; s/\r//g; s/\\\n[ \t]*//g' "$1")
-for key in 'log\.dirs' dataDir dataLogDir; do
+# As in the broker, log.dir counts only without log.dirs.
+logs='log\.dirs'
+grep -qE "^\s*$logs\s*[=: ]" <<<"$settings" || logs='log\.dir'
+for key in "$logs" dataDir dataLogDir; do
     sed -nE "s/^\s*$key\s*[=: ]//p" <<<"$settings" | tail -n 1
 done | tr , '\n' | while read -r directory; do
     [[ $directory = /* ]] || continue
