@@ -20,8 +20,10 @@ from tests.reference import kafka
 from tests.support.cluster import CLOCK, ROOT
 from tests.support.paths import LOCK
 
-BASE_TAG = "odradek-test-base:2"
-PACKAGES = "binutils,python3,python3-venv,openjdk-17-jre-headless"
+BASE_TAG = "odradek-test-base:3"
+"""As poor as python:slim: Python without bytecode, and no compiler, binutils or Java."""
+JAVA_TAG = "odradek-test-java:3"
+PACKAGES = {BASE_TAG: "python3,python3-venv", JAVA_TAG: "binutils,python3,python3-venv,openjdk-17-jre-headless"}
 SUITE = "bookworm"
 ENGINE_TIMEOUT_MS = 60_000
 
@@ -134,23 +136,27 @@ def storage_driver(directory: Path) -> str:
     return "overlay2"
 
 
-def build_base(own: Engine, directory: Path) -> None:
-    """The base image of all containers of the test: a minimal Debian with Python and Java."""
-    if own.has_image(BASE_TAG):
-        return
-    archive = kafka.cache_folder() / f"base-{SUITE}-2.tar"
+def base_archive(tag: str, directory: Path) -> Path:
+    """A minimal Debian with the tag's packages, which is built once. Raises EngineUnavailableError."""
+    archive = kafka.cache_folder() / f"{tag.replace(':', '-')}-{SUITE}.tar"
     if not archive.exists():
         if shutil.which("debootstrap") is None:
             raise EngineUnavailableError("debootstrap is not installed: apt-get install debootstrap")
-        root = directory / "rootfs"
-        own.run("debootstrap", "--variant=minbase", f"--include={PACKAGES}", SUITE, str(root), timeout_s=900)
+        host, root = Engine({}), directory / "rootfs"
+        host.run("debootstrap", "--variant=minbase", f"--include={PACKAGES[tag]}", SUITE, str(root), timeout_s=900)
         archive.parent.mkdir(parents=True, exist_ok=True)
         partial = archive.with_suffix(".partial")
         # --one-file-system: debootstrap may leave /proc and /sys mounted inside.
-        own.run("tar", "--one-file-system", "-C", str(root), "-cf", str(partial), ".", timeout_s=300)
+        options = ("--one-file-system", "--exclude=__pycache__", "--exclude=*.deb")
+        host.run("tar", *options, "-C", str(root), "-cf", str(partial), ".", timeout_s=300)
         partial.replace(archive)
         shutil.rmtree(root, ignore_errors=True)
-    own.run("docker", "import", str(archive), BASE_TAG, timeout_s=300)
+    return archive
+
+
+def build_base(own: Engine, directory: Path, tag: str = BASE_TAG) -> None:
+    if not own.has_image(tag):
+        own.run("docker", "import", str(base_archive(tag, directory)), tag, timeout_s=300)
 
 
 def build_wheelhouse(python: str, folder: str = "wheelhouse", extra: str = "") -> None:
@@ -181,6 +187,7 @@ CMD {command}
 
 def build_java_image(own: Engine, directory: Path, tag: str, jars: Sequence[Path], script: str) -> None:
     """An image that runs a script over some jars: stands in for the images that the default configuration pulls."""
+    build_base(own, directory, JAVA_TAG)
     context = directory / tag.replace(":", "-")
     files = context / "files"
     files.mkdir(parents=True)
@@ -188,7 +195,7 @@ def build_java_image(own: Engine, directory: Path, tag: str, jars: Sequence[Path
         shutil.copy(jar, files)
     (files / "start.sh").write_text(script)
     (context / "Dockerfile").write_text(
-        _JAVA_DOCKERFILE.format(base=BASE_TAG, command='["/bin/bash", "/files/start.sh"]')
+        _JAVA_DOCKERFILE.format(base=JAVA_TAG, command='["/bin/bash", "/files/start.sh"]')
     )
     own.run("docker", "build", "-q", "-t", tag, str(context), timeout_s=600)
 

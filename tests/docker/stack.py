@@ -16,7 +16,7 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from odradek.dev.processes import free_ports
-from tests.docker.engine import Engine, compose_command
+from tests.docker.engine import JAVA_TAG, Engine, compose_command
 from tests.support.cluster import ROOT, python_environment
 from tests.support.replication import IdempotentLoad, Reader
 
@@ -58,7 +58,7 @@ class Stack:
             "ODRADEK_IMAGE": "odradek-test",
             "ZOOKEEPER_IMAGE": zookeeper_image,
             "REGISTRY_PORT": str(self.registry_port),
-            "SPARK_BASE_IMAGE": base_image,
+            "SPARK_BASE_IMAGE": JAVA_TAG,  # an offline build cannot fetch Java
             "SPARK_IMAGE": "odradek-test-spark",
             **({"SECURITY_DIRECTORY": str(security_directory)} if security_directory else {}),
             **({"KAFKA_IMAGE": kafka_image} if kafka_image else {}),
