@@ -20,8 +20,8 @@ COPY . /src
 RUN /opt/odradek/bin/python /wheelhouse/install.py odradek \
     && /opt/odradek/bin/python -m pip uninstall --yes --quiet pip setuptools
 # In a clone on Windows, the scripts may have CRLF line ends and any mode.
-RUN install -D -m 755 -t /opt/odradek/docker /src/docker/entrypoint.py /src/docker/healthcheck.py \
-    && sed -i 's/\r$//' /opt/odradek/docker/*.py
+RUN install -D -m 755 -t /opt/odradek/docker /src/docker/entrypoint.py /src/docker/healthcheck.* \
+    && sed -i 's/\r$//' /opt/odradek/docker/*
 # The C module is compiled here if the wheel has none that this platform loads.
 RUN cd /opt/odradek/lib/python3*/site-packages && python=/opt/odradek/bin/python \
     && if ! $python -c 'import odradek.log.records._walk' 2>/dev/null; then \
@@ -56,11 +56,14 @@ RUN useradd --system --uid 10001 --home-dir /var/lib/odradek --create-home odrad
         for link in /usr/bin/$tool /usr/bin/$tool.sh /opt/kafka/bin/$tool.sh /opt/bitnami/kafka/bin/$tool.sh; do \
         ln -s /opt/odradek/docker/healthcheck.py $link; done; done \
     && { command -v nc || ln -s /opt/odradek/docker/healthcheck.py /usr/bin/nc; }
+# Python's image has no bytecode, and a read-only container cannot keep any, so each command would compile its imports.
+RUN python3 -m compileall -q -j 0 -x '/(tests?|idlelib|tkinter|turtle[^/]*|lib2to3|pydoc_data|distutils|ensurepip|site-packages|config-[^/]*)(/|$)' \
+        "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 ENV PATH=/opt/odradek/bin:$PATH PYTHONUNBUFFERED=1 ODRADEK_LOCAL_BROKER=/tmp/odradek/local-broker.json
 USER odradek
 EXPOSE 9092
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=5s --timeout=10s --start-period=30s --retries=6 CMD ["/opt/odradek/bin/python", "/opt/odradek/docker/healthcheck.py"]
+HEALTHCHECK --interval=5s --timeout=10s --start-period=5m --retries=6 CMD ["/opt/odradek/docker/healthcheck.sh"]
 ENTRYPOINT ["/opt/odradek/bin/python", "/opt/odradek/docker/entrypoint.py"]
 # Last, for it is large: some storage drivers copy everything at each step.
 COPY --from=build /opt/odradek /opt/odradek

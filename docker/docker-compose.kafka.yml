@@ -42,10 +42,16 @@ services:
       - zookeeper-logs:/logs
     networks: [cluster]
     healthcheck:
-      test: ["CMD-SHELL", "bash -c 'exec 3<>/dev/tcp/127.0.0.1/2181 && echo -n ruok >&3 && read -t 2 -N 4 answer <&3 && [ $$answer = imok ]'"]
-      interval: 2s
-      timeout: 5s
-      retries: 30
+      # Whether it listens on port 2181 (0885), because it would log a probe. After a success, the check slows down.
+      test:
+        - CMD-SHELL
+        - >-
+          rm /dev/shm/listened 2>/dev/null && sleep 60;
+          grep -qsE ':0885 0+:0000 0A' /proc/net/tcp /proc/net/tcp6 && touch /dev/shm/listened
+      interval: 1s
+      timeout: 90s
+      start_period: 5m
+      retries: 2
 
   broker-0:
     <<: *broker

@@ -4,10 +4,19 @@
 # The registry is http://localhost:8081 from the host, and http://registry:8081 between containers.
 # The console is http://127.0.0.1:24080/console/.
 # docker/.env holds the one place for versions and names of images.
+# An untracked docker/server.properties sets properties for all brokers, and overrides the variables below.
+
+# A check ends as soon as its result changes, and otherwise after 25 s, so starts are noticed at once and idling is cheap.
+x-watched: &watched
+  interval: 1s
+  timeout: 90s
+  start_period: 5m
+  retries: 2
 
 # The services share their layers, but each has its own tag. Builds that export one tag at the same time fail on the
 # containerd image store, and docker-compose 1.29 may try to pull a tag that another service has yet to build.
 x-broker: &broker
+  # Not `build`, with which every start would need the base image's registry. `up --build` builds with any Compose.
   pull_policy: never
   build:
     context: ..
@@ -27,9 +36,15 @@ x-broker: &broker
   restart: unless-stopped
   stop_grace_period: 60s
   networks: [cluster]
+  healthcheck:
+    <<: *watched
+    test: [CMD, /opt/odradek/docker/healthcheck.sh, --watch, "25"]
   depends_on:
     zookeeper:
       condition: service_healthy
+
+# For server.properties, which may be absent, and to warn of lines in .env that have no effect.
+x-folder: &folder .:/etc/odradek/compose:ro,z
 
 x-settings: &settings
   KAFKA_ZOOKEEPER_CONNECT: zookeeper:2181
@@ -71,46 +86,55 @@ services:
       - zookeeper-logs:/logs
     networks: [cluster]
     healthcheck:
-      test: ["CMD-SHELL", "bash -c 'exec 3<>/dev/tcp/127.0.0.1/2181 && echo -n ruok >&3 && read -t 2 -N 4 answer <&3 && [ $$answer = imok ]'"]
-      interval: 2s
-      timeout: 5s
-      retries: 30
+      # Whether it listens on port 2181 (0885), because it would log a probe. After a success, the check slows down.
+      test:
+        - CMD-SHELL
+        - >-
+          rm /dev/shm/listened 2>/dev/null && sleep 60;
+          grep -qsE ':0885 0+:0000 0A' /proc/net/tcp /proc/net/tcp6 && touch /dev/shm/listened
+      interval: 1s
+      timeout: 90s
+      start_period: 5m
+      retries: 2
 
   broker-0:
     <<: *broker
     image: ${ODRADEK_IMAGE}-broker-0:${ODRADEK_VERSION}
     hostname: broker-0
+    env_file: .env
     environment:
       <<: *settings
       KAFKA_BROKER_ID: "0"
       KAFKA_BROKER_RACK: rack-a
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-0:19092,EXTERNAL://127.0.0.1:${PORT_0}
     ports: ["127.0.0.1:${PORT_0}:9092", "127.0.0.1:${CONSOLE_PORT_0:-24080}:8080"]
-    volumes: ["broker-0-data:/var/lib/odradek/data"]
+    volumes: ["broker-0-data:/var/lib/odradek/data", *folder]
 
   broker-1:
     <<: *broker
     image: ${ODRADEK_IMAGE}-broker-1:${ODRADEK_VERSION}
     hostname: broker-1
+    env_file: .env
     environment:
       <<: *settings
       KAFKA_BROKER_ID: "1"
       KAFKA_BROKER_RACK: rack-b
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-1:19092,EXTERNAL://127.0.0.1:${PORT_1}
     ports: ["127.0.0.1:${PORT_1}:9092", "127.0.0.1:${CONSOLE_PORT_1:-24081}:8080"]
-    volumes: ["broker-1-data:/var/lib/odradek/data"]
+    volumes: ["broker-1-data:/var/lib/odradek/data", *folder]
 
   broker-2:
     <<: *broker
     image: ${ODRADEK_IMAGE}-broker-2:${ODRADEK_VERSION}
     hostname: broker-2
+    env_file: .env
     environment:
       <<: *settings
       KAFKA_BROKER_ID: "2"
       KAFKA_BROKER_RACK: rack-c
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-2:19092,EXTERNAL://127.0.0.1:${PORT_2}
     ports: ["127.0.0.1:${PORT_2}:9092", "127.0.0.1:${CONSOLE_PORT_2:-24082}:8080"]
-    volumes: ["broker-2-data:/var/lib/odradek/data"]
+    volumes: ["broker-2-data:/var/lib/odradek/data", *folder]
 
   registry:
     <<: *broker
@@ -126,11 +150,8 @@ services:
     environment:
       HEALTH_URL: http://127.0.0.1:8081/health
     healthcheck:
-      test:
-        - CMD
-        - python
-        - -c
-        - import os, urllib.request as r; r.build_opener(r.ProxyHandler({})).open(os.environ["HEALTH_URL"], timeout=5)
+      <<: *watched
+      test: ["CMD-SHELL", "exec /opt/odradek/docker/healthcheck.sh --watch 25 $$HEALTH_URL"]
     ports: ["127.0.0.1:${REGISTRY_PORT:-8081}:8081"]
     depends_on:
       broker-0:

@@ -1,5 +1,5 @@
 """The image's health check. The broker writes its readiness to a private file, so the check needs no credentials and
-no port of its own."""
+no port of its own. docker/healthcheck.sh applies the same rules to that file without starting Python."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ _LOGIN = "/security/broker.properties"
 
 def report(path: Path, clock: Clock, problem: str | None, plaintext: tuple[str, int] | None = None) -> None:
     """For the broker. `plaintext` is the address of a listener that anyone may use."""
-    write_private(path, json.dumps({"at": clock.monotonic_ms(), "problem": problem, "plaintext": plaintext}).encode())
+    # healthcheck.sh matches these keys in this order, and has no monotonic clock.
+    times = {"at": clock.monotonic_ms(), "wall_s": clock.wall_ms() // 1000}
+    write_private(path, json.dumps({**times, "problem": problem, "plaintext": plaintext}).encode())
 
 
 def problem(layout: Layout, clock: Clock) -> str | None:

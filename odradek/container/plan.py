@@ -55,6 +55,8 @@ class Plan:
     cluster_id: str | None = None
     scram_users: dict[str, str] = field(default_factory=dict)
     topics: list[Topic] = field(default_factory=list)
+    _is_kraft: bool = False
+    """Whether the service was written as a KRaft node."""
 
     def variable(self, name: str, default: str = "") -> str:
         """An empty variable counts as unset, as in the other images."""

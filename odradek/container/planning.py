@@ -6,6 +6,7 @@ import os
 from collections.abc import Callable, Mapping
 
 from odradek.container import (
+    _compose,
     bitnami_sasl,
     bitnami_tls,
     images,
@@ -34,6 +35,7 @@ _STEPS: tuple[Callable[[Plan], None], ...] = (
     variables.note_unused,
     mounted.read_server_properties,
     settings.apply_variables,
+    _compose.apply_settings,
     mode.choose,
     listeners.complete,
     listeners.apply_bitnami_rules,

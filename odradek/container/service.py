@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import sys
 from collections.abc import Callable
 from functools import partial
@@ -10,6 +11,7 @@ from pathlib import Path
 from odradek._processes.count import parse_count, supervised_config
 from odradek.broker.assembly.features import finalize_initial_features
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.logging.formats import JsonFormatter, TextFormatter
 from odradek.broker.server import BrokerServer
 from odradek.broker.server_process import run_server
 from odradek.container import health, volumes
@@ -34,6 +36,7 @@ class Service:
         self._zookeeper: EmbeddedZooKeeper | None = None
         self._monitor: Worker | None = None
         self._count_brokers_at_ms: float = 0
+        self._has_started = False
 
     def run(self) -> int:
         """Serves until SIGTERM or SIGINT, and returns the exit status. Raises `RefusedError`."""
@@ -63,7 +66,7 @@ class Service:
             ids = {"broker.id.generation.enable": "true", "reserved.broker.max.id": str(reserved)}
             config = KafkaConfig(config.unresolved | ids)
         layout, program = self._plan.layout, (sys.executable, "-P", "-m", "odradek.container._process")
-        for_program = (layout, self._plan.topics, self._open_volumes(config))
+        for_program = (layout, self._plan.topics, self._plan._is_kraft, self._open_volumes(config))
         return run_machine(
             Launch(config, layout.effective, count, None, program, for_program, self._zookeeper, prepare)
         )
@@ -112,10 +115,23 @@ class Service:
         health.report(self._plan.layout.status, server.clock, problem, None if problem else _plaintext(server))
         if problem is not None:
             return _STARTING_MS
+        if not self._has_started:
+            self._has_started = True
+            _print_kafkas_lines(server.config, is_kraft=self._plan._is_kraft)
         if server.clock.monotonic_ms() >= self._count_brokers_at_ms:
             self._count_brokers_at_ms = float("inf")
             _warn_of_too_few_brokers(server)
         return _RUNNING_MS
+
+
+def _print_kafkas_lines(config: KafkaConfig, *, is_kraft: bool) -> None:
+    """Scripts wait for these on standard output, whatever the broker's own log is set to."""
+    lines = {"KafkaServer": f"[KafkaServer id={config.broker_id}] started"}
+    if is_kraft:
+        lines["KafkaRaftServer"] = f"[KafkaRaftServer nodeId={config.broker_id}] Kafka Server started"
+    form = JsonFormatter() if config["odradek.log.format"] == "json" else TextFormatter()
+    for name, line in lines.items():
+        print(form.format(logging.LogRecord(f"kafka.server.{name}", logging.INFO, "", 0, line, (), None)), flush=True)
 
 
 def _plaintext(server: BrokerServer) -> tuple[str, int] | None:

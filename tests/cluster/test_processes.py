@@ -243,6 +243,7 @@ def test_the_image(tmp_path):
         eventually(lambda: len(leaders(servers) - {-1}) == 2)
         with Load(servers) as load:
             load.advance()
+        assert container.log.count("] started (kafka.server.KafkaServer)") == 1
         assert container.stop() == 0, container.log
         container.start(**variables)
         load.verify()

@@ -68,6 +68,8 @@ SHORT_FORMS = {
     "tests.support.release_data": ["b436027"],
 }
 """Arguments by module. A benchmark that is not listed runs with `--quick`."""
+NEED_COMPOSE = {"benchmarks.idle_compose"}
+"""tests/docker runs these, on its cluster."""
 NEED_GO = ("tests.peers.franz_go", "tests.peers.kgo")
 
 
@@ -98,7 +100,11 @@ def tree(tmp_path_factory):
 @pytest.mark.timeout(TIMEOUT_S + 120)
 @pytest.mark.parametrize(
     "command",
-    [f"{module} {form}".strip() for module in sorted(documented()) for form in SHORT_FORMS.get(module, ["--quick"])],
+    [
+        f"{module} {form}".strip()
+        for module in sorted(documented() - NEED_COMPOSE)
+        for form in SHORT_FORMS.get(module, ["--quick"])
+    ],
 )
 def test_the_command_succeeds(tree, tmp_path, command):
     if command.startswith(NEED_GO):

@@ -12,13 +12,14 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
 
+from odradek.container.layout import Layout
 from odradek.container.zookeeper import EmbeddedZooKeeper
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.dev.processes import ODRADEK, ManagedProcess, free_ports, is_listening
 from tests.support import wire
 from tests.support.certificates import PASSWORD, Authority
-from tests.support.container import Container
+from tests.support.container import Container, health_script
 from tests.support.paths import ROOT
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
@@ -113,6 +114,8 @@ def test_a_single_kraft_node_serves_and_restarts_on_its_volume(container):
     container.start(**kraft(port, controller_port))
     assert "single-node KRaft configuration" in container.log
     assert produce(client(port)) is None
+    assert len(re.findall(r"INFO \[KafkaServer id=\d+\] started \(kafka.server.KafkaServer\)", container.log)) == 1
+    assert "Kafka Server started" in container.log
     assert not is_listening("127.0.0.1", controller_port)
     zookeeper = child_of(container)
     os.killpg(container.process.pid, signal.SIGINT)  # as Ctrl-C
@@ -126,6 +129,24 @@ def test_a_single_kraft_node_serves_and_restarts_on_its_volume(container):
     assert AdminClient(client(port)).list_topics(timeout=30).cluster_id == "MkU3OEVBNTcwNTJENDM2Qk"
     assert container.stop() == 0
     assert container.check().returncode == 1
+
+
+@pytest.mark.parametrize("protocol", ["PLAINTEXT", "SASL_PLAINTEXT"])
+def test_a_frozen_broker_fails_the_check(container, protocol):
+    (port,) = free_ports(1)
+    jaas = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_a="b";'
+    container.start(
+        KAFKA_LISTENERS=f"ONLY://127.0.0.1:{port}",
+        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=f"ONLY:{protocol}",
+        KAFKA_INTER_BROKER_LISTENER_NAME="ONLY",
+        KAFKA_SASL_ENABLED_MECHANISMS="PLAIN",
+        KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL="PLAIN",
+        KAFKA_LISTENER_NAME_ONLY_PLAIN_SASL_JAAS_CONFIG=jaas,
+    )
+    container.process.send_signal(signal.SIGSTOP)
+    eventually(lambda: health_script(Layout(container.root)) is not None, timeout_s=60)
+    container.process.send_signal(signal.SIGCONT)
+    eventually(lambda: health_script(Layout(container.root)) is None, lambda: container.log, 60)
 
 
 def test_the_embedded_zookeeper_is_private_and_ends_with_the_broker(container):

@@ -90,6 +90,9 @@ def test_the_page(clone):
     next(steps)
     [order] = shown_records(re.search("<(http.*?)>", page)[1], "orders")
     assert re.search(r"item\W+apples", str(order)), order
+    next(steps)
+    assert "num.partitions=6" in clone.shell("docker compose exec broker-2 cat /tmp/odradek/effective.properties")
+    assert clone.shell("git status --porcelain docker/server.properties") == ""
     assert next(steps).endswith("delivered\n")
     assert "greetings" in next(steps)
     assert {"hello", "hola", "bonjour"} <= set(re.findall(r"(\w+)\|", next(steps)))

@@ -6,6 +6,8 @@ All in one file: files run side by side, and there is one folder of wheels and o
 from __future__ import annotations
 
 import json
+import re
+import sys
 import sysconfig
 from collections.abc import Callable
 from pathlib import Path
@@ -17,7 +19,8 @@ from confluent_kafka import Consumer, KafkaError, Producer
 from odradek import Cluster
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports, is_listening
-from tests.docker.engine import BASE_TAG, Engine
+from tests.docker.engine import BASE_TAG, JAVA_TAG, Engine
+from tests.docker.including import Including
 from tests.docker.stack import SERVICES, Load, Stack, busy
 from tests.support.cluster import CLOCK, ROOT
 from tests.support.polling import eventually
@@ -43,6 +46,61 @@ def test_the_schema_registry(stack):
         "orders-value"
     ]
     assert stack.make("cluster-up").endswith(f"ready: bootstrap.servers={stack.bootstrap}\n")
+
+
+@pytest.fixture
+def shop(docker, tmp_path):
+    made = Including(docker, tmp_path)
+    yield made
+    made.compose("down", "--volumes", "--timeout", "30")
+
+
+def test_a_developers_project_includes_the_cluster(shop):
+    (shop.docker / "server.properties").write_text("log.retention.hours=7\r\nmin.insync.replicas=1\r\n")
+    with (shop.docker / ".env").open("a") as variables:
+        variables.write("KAFKA_NUM_PARTITIONS=5\nKAFKA_DEFAULT_REPLICATION_FACTOR=1\n")
+    shop.compose("up", "--wait")
+    for number, service in enumerate(SERVICES):
+        settings = shop.compose("exec", "-T", service, "cat", "/tmp/odradek/effective.properties").split()
+        assert {"log.retention.hours=7", "min.insync.replicas=1", "num.partitions=5"} <= set(settings)
+        assert "KAFKA_DEFAULT_REPLICATION_FACTOR in docker/.env has no effect" in shop.compose("logs", service)
+        assert f"[KafkaServer id={number}] started" in shop.compose("logs", service)
+
+    # No command compiles a module.
+    for command in ("odradek topics list", "kafka-topics --bootstrap-server localhost:9092 --list"):
+        imports = shop.compose("exec", "-T", "broker-0", "sh", "-c", f"PYTHONVERBOSE=1 {command} 2>&1")
+        assert "import 'json'" in imports
+        assert re.findall(r"code object from (/.*)", imports) == []
+
+    # Only a container that takes the host's port gets the hint.
+    assert produce({"bootstrap.servers": shop.stack.bootstrap}, "orders") is None
+    assert "loopback" not in shop.compose("logs")
+    for _ in range(2):
+        shop.compose("exec", "-T", "registry", "odradek", "topics", "list", "-b", "broker-0:9092")
+    [hint] = [line for line in shop.compose("logs").splitlines() if "loopback" in line]
+    assert "broker-0:19092" in hint
+
+    benchmark = ("-m", "benchmarks.idle_compose", f"--project={shop.stack.project}", "--seconds=10", "--json")
+    before = shop.compose("logs", "zookeeper")
+    shares = json.loads(shop.stack.engine.run(sys.executable, *benchmark).stdout)
+    assert all(shares[name] > 0 for name in (*SERVICES, "registry", "zookeeper", "total"))
+    assert shop.compose("logs", "zookeeper") == before
+
+    # A frozen broker is reported, and so is its return.
+    shop.compose("kill", "--signal=SIGSTOP", "broker-2")
+    eventually(lambda: "(unhealthy)" in shop.compose("ps", "broker-2"), "the verdict", 120)
+    shop.compose("kill", "--signal=SIGCONT", "broker-2")
+    eventually(lambda: "(healthy)" in shop.compose("ps", "broker-2"), "the recovery", 120)
+
+
+def test_brokers_with_a_twentieth_of_a_core(shop):
+    shop.override({service: {"cpus": 0.05} for service in SERVICES})
+    shop.compose("up", "--wait")
+    assert produce({"bootstrap.servers": shop.stack.bootstrap}, "orders") is None
+    for container in shop.compose("ps", "--quiet", *SERVICES).split():
+        [found] = json.loads(shop.stack.engine.run("docker", "inspect", container).stdout)
+        assert (found["HostConfig"]["NanoCpus"], found["RestartCount"]) == (50_000_000, 0)
+        assert found["State"]["Health"]["Status"] == "healthy"
 
 
 def test_life_of_the_cluster(stack: Stack, spark_wheelhouse: Callable[[], None]) -> None:
@@ -185,10 +243,11 @@ def test_a_tiered_topic_is_read_from_the_s3_container_after_a_restart(tiered):
 def test_the_image_in_place_of_another(docker: Engine) -> None:
     """What only a real container shows: mounts, owners, links and process 1. tests/container has the rest."""
     image, name, port = "odradek-test:alone", "odradek-test-alone", free_ports(1)[0]
-    arguments = (f"--build-arg=BASE_IMAGE={BASE_TAG}", "--build-arg=PIP_ARGS=--no-index")
+    # This base has `strip`, which an online build fetches with the compiler.
+    arguments = (f"--build-arg=BASE_IMAGE={JAVA_TAG}", "--build-arg=PIP_ARGS=--no-index")
     docker.run("docker", "build", "-q", "-f", "docker/Dockerfile", "-t", image, *arguments, ".")
     size, base = map(
-        int, docker.run("docker", "image", "inspect", "--format={{.Size}}", image, BASE_TAG).stdout.split()
+        int, docker.run("docker", "image", "inspect", "--format={{.Size}}", image, JAVA_TAG).stdout.split()
     )
     assert size - base < 60_000_000
     volume = f"--volume={name}:/bitnami/kafka"

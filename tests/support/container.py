@@ -67,6 +67,8 @@ class Container:
             return has_begun and health.problem(layout, SystemClock()) is None
 
         eventually(is_healthy, lambda: self.log, 60)
+        if layout.status.exists():
+            assert health_script(layout) is None, self.log
 
     def check(self, *arguments, program=ROOT / "docker" / "healthcheck.py"):
         command = [sys.executable, program, *arguments]
@@ -88,3 +90,11 @@ class Container:
     @property
     def log(self):
         return self.path("log").read_text()
+
+
+def health_script(layout, *arguments):
+    """What the image's check in bash says; None if it passes."""
+    command, variables = ["bash", ROOT / "docker" / "healthcheck.sh", *arguments], {ROOT_VARIABLE: str(layout.root)}
+    done = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, done.stderr) == (int(bool(done.stdout)), "")
+    return done.stdout.strip() or None
