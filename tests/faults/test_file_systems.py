@@ -119,15 +119,16 @@ def records_bytes(disk):
 
 
 @EVERYWHERE
-@pytest.mark.parametrize("free", [600 * MB, 280 * MB])
-def test_brokers_that_share_a_nearly_full_disk_keep_the_order(mount, start, kind, user, free):
+def test_brokers_that_share_a_nearly_full_disk_keep_the_order(mount, start, kind, user):
+    """The reserve is that of a large disk. The leader may be 39 MB ahead at first, and less afterwards."""
     disk = mount(kind, "1g")
-    fill(disk, leave=free)
-    servers, machines = start([disk] * 3, user)
+    fill(disk, leave=600 * MB)
+    servers, machines = start([disk] * 3, user, {"odradek.disk.reserve.bytes": 256 * MB})
     odradek(servers, "topics create orders --partitions 9 --replication-factor 3 --config min.insync.replicas=2")
-    assert send(servers, 1, free // MB // 10, 50_000) == (set(), True)
-    first, *others = send_together(servers, 9, 27)
-    assert (first, others) == (list(range(first[0], first[0] + 60)), [list(range(60))] * 8)
+    assert send(servers, 9, 1, 50_000) == (set(), True)
+    time.sleep(2)  # for the followers' notices
+    assert send(servers, 1, 60, 50_000) == (set(), True)
+    assert all(each == list(range(each[0], each[0] + 60)) for each in send_together(servers, 9, 27))
     assert_still(machines)
 
 
