@@ -18,11 +18,12 @@ from odradek.broker.replication._repair.peers import Peers
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication._throttling.throttle import ReplicationThrottles
+from odradek.broker.replication.follower._quick_leader import QuickLeader
 from odradek.broker.replication.follower._rebuilds import Rebuilds
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.follower.fetcher_manager import FetcherId, FetcherManager
 from odradek.broker.replication.follower.fetcher_metrics import fetcher_meter
-from odradek.broker.replication.follower.leader_endpoint import FetchSettings, RemoteLeader
+from odradek.broker.replication.follower.leader_endpoint import FetchSettings
 from odradek.broker.replication.isr.alter_partition import AlterPartitionManager
 from odradek.broker.replication.isr.zk_isr import ZkIsrManager
 from odradek.broker.replication.metrics import ReplicaMetrics
@@ -196,7 +197,7 @@ def _make_fetchers(
 
     def make(fetcher_id: FetcherId, node: Node) -> ReplicaFetcher:
         name = f"ReplicaFetcherThread-{fetcher_id.number}-{fetcher_id.leader_id}"
-        leader = RemoteLeader(
+        leader = QuickLeader(
             node,
             config.broker_id,
             fetcher_id.number,

@@ -86,7 +86,7 @@ class Availability:
 
 def admit(use: Use, log: PartitionLog) -> Admission:
     """Ask the directory of a log."""
-    return log.env.disks[log.parent_dir].admit(use, log.topic_partition)
+    return log.env.disks.of(log.local.directory).admit(use, log.local.topic_partition)
 
 
 def has_room(log: PartitionLog) -> bool:

@@ -139,15 +139,7 @@ class Connection:
         deadline = self._clock.monotonic_ms() + limit
         with self._in_use():
             try:
-                self._receive_into(self._head, deadline)
-                size = int.from_bytes(self._head, "big", signed=True)
-                if not 4 <= size <= MAX_RESPONSE_BYTES:
-                    raise ProtocolError(
-                        f"{self.host}:{self.port} announced a response of {size} bytes, which is not a valid size (4 "
-                        f"to {MAX_RESPONSE_BYTES})"
-                    )
-                frame = memoryview(bytearray(size))
-                self._receive_into(frame, deadline)
+                frame = self._receive_frame(deadline)
                 return decode_response(self._in_flight.popleft(), frame)
             except OSError as error:
                 self._fail(error)
@@ -177,17 +169,23 @@ class Connection:
     def _in_use(self) -> Iterator[None]:
         """Keeps the descriptor until the block is over, also where another thread calls `close` meanwhile: a thread on
         its way into a system call would else wait on whatever has the number next. Raises `ConnectionFailed`."""
+        self._begin_use()
+        try:
+            yield
+        finally:
+            self._end_use()
+
+    def _begin_use(self) -> None:
         with self._lock:
             if self._closed:
                 raise ConnectionFailed(f"connection to {self.host}:{self.port} is closed")
             self._users += 1
-        try:
-            yield
-        finally:
-            with self._lock:
-                self._users -= 1
-                if self._closed and not self._users:
-                    self._socket.close()
+
+    def _end_use(self) -> None:
+        with self._lock:
+            self._users -= 1
+            if self._closed and not self._users:
+                self._socket.close()
 
     def __enter__(self) -> Connection:
         return self
@@ -227,6 +225,18 @@ class Connection:
                 sent -= len(parts.pop(0))
             if sent:
                 parts[0] = memoryview(parts[0])[sent:]
+
+    def _receive_frame(self, deadline_ms: int) -> memoryview:
+        self._receive_into(self._head, deadline_ms)
+        size = int.from_bytes(self._head, "big", signed=True)
+        if not 4 <= size <= MAX_RESPONSE_BYTES:
+            raise ProtocolError(
+                f"{self.host}:{self.port} announced a response of {size} bytes, which is not a valid size (4 "
+                f"to {MAX_RESPONSE_BYTES})"
+            )
+        frame = memoryview(bytearray(size))
+        self._receive_into(frame, deadline_ms)
+        return frame
 
     def _receive_into(self, buffer: memoryview, deadline_ms: int) -> None:
         filled = 0

@@ -30,7 +30,7 @@ _TRUNCATING, _FETCHING = ReplicaState.TRUNCATING, ReplicaState.FETCHING
 
 @dataclass(slots=True, unsafe_hash=True)  # a frozen one takes five times as long to create
 class PartitionFetchState:
-    """Never changed; every step of the fetcher makes a new one.
+    """Only an ordinary response changes it, on the fetcher's thread. Every other step makes a new one.
 
     `lag` is unknown (`None`) until the first answer. `delay_until_ms` is a monotonic time until which the partition
     rests, 0 if it does not.

@@ -38,7 +38,7 @@ from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
-from odradek.log._disk import awaited
+from odradek.log._disk import AWAITED
 from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -226,9 +226,15 @@ class ReplicaFetcher:
 
     # ------------------------------------------------------------------ one round
 
-    @awaited()
     def step(self) -> int:
         """One round. Returns how long to wait before the next one, 0 for not at all."""
+        AWAITED.add(me := threading.get_ident())  # what `awaited` does, at a tenth of the cost
+        try:
+            return self._round()
+        finally:
+            AWAITED.discard(me)
+
+    def _round(self) -> int:
         while self._rebuilt:
             self._finish_rebuild(*self._rebuilt.popleft())
         retries = self._followed.retries
@@ -260,7 +266,7 @@ class ReplicaFetcher:
         item = (
             state.topic_id,
             state.fetch_offset,
-            log.log_start_offset,
+            log.start.offset,
             max_bytes,
             state.current_leader_epoch,
             state.last_fetched_epoch if self._truncates_on_fetch else -1,
@@ -353,8 +359,8 @@ class ReplicaFetcher:
             self._followed.delay(tp)
 
     def _append(self, tp: TopicPartition, answer: PartitionData, state: PartitionFetchState) -> None:
-        partition, log = self._followed.partition(tp)
-        if partition is None or log is None:
+        partition = self._partitions.get(tp)
+        if partition is None or (log := partition.log) is None:
             self._followed.mark_failed(tp)
             return
         records = answer.records
@@ -376,18 +382,17 @@ class ReplicaFetcher:
                 self._appended_bytes += info.valid_bytes
             # All that came, a batch that is cut at the end too: it is paid for again when it comes whole.
             self._received.append((tp, partition, len(records)))  # type: ignore[arg-type]
+        mark, start = answer.high_watermark, answer.log_start_offset
         with partition.lock:
             log = partition.log or log
-            before = log.high_watermark
-            after = log.update_high_watermark(answer.high_watermark) if answer.high_watermark != before else before
-            if answer.log_start_offset > log.start.deleted_below:
-                log.maybe_increment_log_start_offset(answer.log_start_offset, "leader offset increment")
-        if after != before:
-            self._moved_high_watermarks.append(tp)
-        lag = answer.high_watermark - next_offset if answer.high_watermark > next_offset else 0
-        self._states.put_last(
-            tp, PartitionFetchState(state.topic_id, next_offset, lag, state.current_leader_epoch, 0, state.state, epoch)
-        )
+            if mark != (before := log.high_watermark) and log.update_high_watermark(mark) != before:
+                self._moved_high_watermarks.append(tp)
+            if has_new_start := start > log.start.deleted_below:
+                log.maybe_increment_log_start_offset(start, "leader offset increment")
+        lag = mark - next_offset if mark > next_offset else 0
+        if answer.records or has_new_start or lag != state.lag or state.delay_until_ms:
+            state.fetch_offset, state.lag, state.last_fetched_epoch, state.delay_until_ms = next_offset, lag, epoch, 0
+            self._states.put_last(tp, state)
 
     def _may_catch_up(
         self, partition: Partition, log: PartitionLog, answer: PartitionData, state: PartitionFetchState

@@ -13,10 +13,10 @@ from odradek.broker.replication.follower.fetch_session_client import FetchSessio
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client._peer_connection import Openings
-from odradek.network.client.connection import Connection, CorrelationIds, SocketWrapper
+from odradek.network.client.connection import CorrelationIds, SocketWrapper
 from odradek.network.protocol._replica_tags import DiskNotice, Duties, carried, tags_of
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.fetch import PartitionData
+from odradek.network.protocol.messages.fetch import FetchRequest, FetchResponse, PartitionData
 from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
@@ -104,6 +104,7 @@ class RemoteLeader:
         self._broker_id = broker_id
         self._client_id = f"broker-{broker_id}-fetcher-{fetcher_index}"
         self._version = version
+        self._fetch_version = version.fetch_request_version
         self._settings = settings
         self._clock = clock
         self._broker_epoch = broker_epoch
@@ -112,19 +113,23 @@ class RemoteLeader:
         self._wrap = wrap
         self._openings = _openings
         self._ids = CorrelationIds()
-        self._connection: Connection | None = None
+        self._connection: LeaderConnection | None = None
         self._closed = False
         self._session = FetchSessionClient(f"{self._client_id} of leader {node.id}")
 
     def fetch(
         self, wanted: Mapping[TopicPartition, FetchPartitionData], changed: Collection[TopicPartition]
     ) -> dict[TopicPartition, PartitionData]:
-        settings, session = self._settings, self._session
-        request, version = session.build(wanted, changed, self._version.fetch_request_version)
-        limit_ms = self.wait_limit_ms
-        request.max_wait_ms = settings.max_wait_ms if limit_ms is None else min(limit_ms, settings.max_wait_ms)
-        request.min_bytes = settings.min_bytes
-        request.max_bytes = settings.max_bytes
+        return self._fetch_message(*self._session.build(wanted, changed, self._fetch_version))
+
+    def _limits(self) -> tuple[int, int, int]:
+        """The wait of the next fetch, and its minimum and maximum bytes."""
+        settings, limit_ms = self._settings, self.wait_limit_ms
+        wait_ms = settings.max_wait_ms if limit_ms is None else min(limit_ms, settings.max_wait_ms)
+        return wait_ms, settings.min_bytes, settings.max_bytes
+
+    def _fetch_message(self, request: FetchRequest, version: int) -> dict[TopicPartition, PartitionData]:
+        request.max_wait_ms, request.min_bytes, request.max_bytes = self._limits()
         if version >= 15:
             request.replica_state.replica_id = self._broker_id
             request.replica_state.replica_epoch = self._broker_epoch()
@@ -133,8 +138,12 @@ class RemoteLeader:
         try:
             response = self._call(request, version)
         except BaseException:
-            session.on_failure()
+            self._session.on_failure()
             raise
+        return self._answers_of(response, version)
+
+    def _answers_of(self, response: FetchResponse, version: int) -> dict[TopicPartition, PartitionData]:
+        session = self._session
         names = session.names
         answers: dict[TopicPartition, PartitionData] = {}
         unknown = False
@@ -209,6 +218,9 @@ class RemoteLeader:
             connection.close()
 
     def _call(self, request: Any, version: int) -> Any:
+        return self._connected().call(request, version)
+
+    def _connected(self) -> LeaderConnection:
         connection = self._connection
         if connection is None or connection.closed:
             if self._closed:
@@ -226,4 +238,4 @@ class RemoteLeader:
             )
             if self._closed:
                 connection.close()
-        return connection.call(request, version)
+        return connection
