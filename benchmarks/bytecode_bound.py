@@ -1,7 +1,7 @@
-"""The stored bytecodes of a request, and what has grown since they were stored.
+"""The stored bytecodes of a request, and what has changed since they were stored.
 
 `request_path.json` beside this file has, for each minor version of CPython (each compiles to other instructions), for
-each workload of `benchmarks.request_path` the bytecodes of every function. A change that makes a path longer on purpose
+each workload of `benchmarks.request_path` the bytecodes of every function. A change that makes a path longer or shorter
 stores them anew, on every version that the file has, and says both figures in its message:
 
     python -m benchmarks.request_path --store
@@ -60,3 +60,13 @@ def grown(measured: Mapping[str, Functions], bound: Mapping[str, Functions]) -> 
             if more[name] >= 0.5:
                 told.append(f"    {more[name]:+7.1f} {name} ({stored.get(name, 0):.1f} before)")
     return told
+
+
+def shrunk(measured: Mapping[str, Functions], bound: Mapping[str, Functions]) -> list[str]:
+    """A line for each workload whose bound is so generous that it would hide a growth."""
+    totals = {name: (sum(each.values()), sum(bound.get(name, {}).values())) for name, each in measured.items()}
+    return [
+        f"{name}: only {now:,.0f} bytecodes a request, {before:,.0f} are stored"
+        for name, (now, before) in totals.items()
+        if now * ALLOWED < before
+    ]

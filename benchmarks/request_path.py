@@ -8,11 +8,12 @@ here, over a socket pair: no event loop, no other thread and no scheduler is in 
 where rates on a shared machine move by half. `us` is the smallest CPU time of many rounds of `--window` requests (32)
 read at once, as a client that does not wait for answers sends them; `bytecodes` is how many instructions the
 interpreter executed for a request, which is the same in every run. `--top N` names the functions that executed most.
-`--check` only counts, on the embedded ZooKeeper, and ends with 1 and names if more than is stored in
-`request_path.json` is needed; `--store` renews that file (see `benchmarks.bytecode_bound`).
+`--check` only counts, on the embedded ZooKeeper, and ends with 1 and names what differs from
+`request_path.json`; `--store` renews that file (see `benchmarks.bytecode_bound`).
 
 Workloads: Produce of one record of 100 bytes (acks 1), Produce of 100 such records, Fetch of one such batch,
 OffsetCommit of one offset; and the turns of `benchmarks.turn_loads`, in which each connection has sent one request.
+`benchmarks.replicated_loads` adds a write and a commit with three replicas, on the leader and on a follower.
 """
 
 from __future__ import annotations
@@ -33,16 +34,19 @@ from dataclasses import dataclass
 from pathlib import Path
 from types import CodeType, FrameType, SimpleNamespace
 from typing import Any, cast
+from unittest import mock
 
 from rich.console import Console
 from rich.table import Table
 
 from benchmarks import bytecode_bound
 from benchmarks.hammer import COMMIT_ERROR_AT, commit_frame, wait_answered
+from benchmarks.replicated_loads import REPLICATED_TOPIC, replicated_loads
 from benchmarks.targets import BROKER_SETTINGS, CLOCK, HOST, start_zookeeper
 from benchmarks.turn_loads import PARTITIONS, TURN_TOPIC, Steps, turn_loads
 from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.registry import handlers_for
 from odradek.broker.server import BrokerServer
@@ -72,6 +76,8 @@ _WARM_UP, _COUNTED = 20, 3
 _RESPONSE_POLLS = 1000
 PRODUCE, FETCH = (0, 7), (1, 11)
 GROUP = "g"
+_HOLDS = {"odradek.request.hold.max.ms": "1000"}
+"""As by default. None of the measured requests is held."""
 COMMIT = commit_frame(GROUP, TopicPartition(TOPIC, 0), 1)
 
 
@@ -144,6 +150,10 @@ class DrivenConnection:
         self._reader.on_turn(ready)
         self._loop.run()
 
+    def deliver(self) -> None:
+        """Send the responses that other threads have made."""
+        self.writer.deliver_queued()
+
     def await_response(self, client: socket.socket) -> None:
         """Another thread of the broker may have run the purgatory check; then its response waits in the queue."""
         for _ in range(_RESPONSE_POLLS):
@@ -181,6 +191,16 @@ class DrivenConnection:
                 data = data[4 + int.from_bytes(data[:4], "big") :]
                 answers -= 1
         self._metrics.flush()
+
+
+class _DrivenActions(ActionQueue):
+    """Any thread may take a deferred check, and the figure would then lack it. Here only the `driver` does."""
+
+    driver: int | None = None
+
+    def run(self) -> None:
+        if self.driver in (None, threading.get_ident()):
+            ActionQueue.run(self)
 
 
 @dataclass
@@ -308,10 +328,15 @@ def running_broker(
 @contextlib.contextmanager
 def driven_broker(directory: Path, zookeeper: str) -> Iterator[DrivenConnection]:
     """A connection to a broker in this process, which leads the topic's one partition and coordinates the group."""
-    with running_broker(directory, zookeeper) as (broker, port):
+    actions = _DrivenActions()
+    with (
+        mock.patch("odradek.broker.requests.context.ActionQueue", return_value=actions),
+        running_broker(directory, zookeeper, _HOLDS) as (broker, port),
+    ):
         create = CreateTopicsRequest(
             topics=[
                 CreatableTopic(name=TURN_TOPIC, num_partitions=PARTITIONS + 1, replication_factor=1),
+                CreatableTopic(name=REPLICATED_TOPIC, num_partitions=3, replication_factor=1),
                 CreatableTopic(name=TOPIC, num_partitions=1, replication_factor=1),
             ],
             timeout_ms=20_000,
@@ -327,7 +352,11 @@ def driven_broker(directory: Path, zookeeper: str) -> Iterator[DrivenConnection]
         with ClusterClient(f"{HOST}:{port}", "benchmark", CLOCK) as client:
             client.coordinator(GROUP)
         wait_answered(f"{HOST}:{port}", COMMIT, COMMIT_ERROR_AT)
-        yield DrivenConnection(broker)
+        actions.driver = threading.get_ident()
+        try:
+            yield DrivenConnection(broker)
+        finally:
+            actions.driver = None
 
 
 def run(directory: Path, zookeeper: str, window: int, rounds: int) -> dict[str, Outcome]:
@@ -339,6 +368,7 @@ def run(directory: Path, zookeeper: str, window: int, rounds: int) -> dict[str, 
             "fetch 1 record": measure(path, frames_of(FETCH, fetch(len(lone)), window), window, rounds),
             "commit 1 offset": measure(path, COMMIT * window, window, rounds),
             **{name: measure_steps(steps, rounds // 4) for name, steps in turn_loads(path, lone)},
+            **{name: measure_steps(steps, rounds // 4) for name, steps in replicated_loads(path, lone)},
         }
 
 
@@ -349,13 +379,13 @@ def start_embedded(directory: Path) -> EmbeddedZooKeeper:
 
 
 def check(measured: dict[str, dict[str, float]]) -> None:
-    """Ends the process with 1 if a path has grown, with 3 if nothing is stored of this CPython."""
+    """Ends the process with 1 if a path has grown or shrunk, with 3 if nothing is stored of this CPython."""
     version = bytecode_bound.this_version()
     stored = bytecode_bound.load().get(version)
     if stored is None:
         print(f"nothing is stored of CPython {version}", file=sys.stderr)
         sys.exit(3)
-    told = bytecode_bound.grown(measured, stored)
+    told = bytecode_bound.grown(measured, stored) + bytecode_bound.shrunk(measured, stored)
     if told:
         print("\n".join([*told, "If it is meant: python -m benchmarks.request_path --store"]))
         sys.exit(1)
@@ -368,7 +398,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--top", type=int, default=0, help="name so many functions")
     parser.add_argument("--window", type=int, default=32, help="small requests that are read at once")
     bound = parser.add_mutually_exclusive_group()
-    bound.add_argument("--check", action="store_true", help="fail if more bytecodes than stored are needed")
+    bound.add_argument("--check", action="store_true", help="fail if the bytecodes differ from the stored ones")
     bound.add_argument("--store", action="store_true", help="store the bytecodes")
     options = parser.parse_args(arguments)
     counts_only = options.check or options.store

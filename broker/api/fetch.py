@@ -19,12 +19,15 @@ directory id; 18 the replica's high watermark, which only KRaft's metadata log u
 
 from __future__ import annotations
 
-from odradek.broker.fetching.fetch_contexts import FetchContext
-from odradek.broker.fetching.fetch_session import PartitionKey
+from types import SimpleNamespace
+from typing import Any
+
+from odradek.broker.fetching._sessions import PartitionKey
 from odradek.broker.replication.results import ClientMetadata, FetchParams, LogReadResult
-from odradek.broker.requests._fetch.admission import ANY_CLIENT, params_of, serve
 from odradek.broker.requests._fetch.admission import CONSUMER_METRICS as CONSUMER_METRICS
-from odradek.broker.requests._fetch.responses import Member, Responses
+from odradek.broker.requests._fetch.admission import serve
+from odradek.broker.requests._fetch.readers import ANY_CLIENT, params_of
+from odradek.broker.requests._fetch.responses import Responses
 from odradek.broker.requests._fetch.responses import partition_answer as partition_answer
 from odradek.broker.requests._fetch.wire import of_message
 from odradek.broker.requests.registry import Call, api
@@ -64,9 +67,10 @@ def consumer_params(
 
 
 def respond_to_consumer(
-    call: Call[FetchRequest], context: FetchContext, key: PartitionKey, tp: TopicPartition, result: LogReadResult
+    call: Call[FetchRequest], context: Any, key: PartitionKey, tp: TopicPartition, result: LogReadResult
 ) -> None:
-    """Respond to a fetch of one partition."""
-    responses = Responses(call.broker, call.version, -1, False)
-    responses.members.append(Member(call.raw, call if call.has_quotas else None, context, [context.cached_of(key)], []))
-    responses.respond([(tp, result)])
+    """Respond to a fetch of one partition, whose `FetchContext` the caller has made."""
+    session = SimpleNamespace(settle=context.settle, give_up=context.throttled)
+    member = call.raw, call if call.has_quotas else None, session
+    Responses(call.broker, call.version, -1, False).respond([member], [(context.cached_of(key), result)], 1)
+    result.release()

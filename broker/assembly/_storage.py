@@ -10,9 +10,9 @@ from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.cluster.controller_channel import ControllerChannel
 from odradek.broker.config._tiering import is_tiered, refuse_start, report_missing_store
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.fetching._bounds import Bounds
+from odradek.broker.fetching._sessions import SessionCache
 from odradek.broker.fetching.conversion_queue import ConversionQueue
-from odradek.broker.fetching.fetch_contexts import FetchManager
-from odradek.broker.fetching.fetch_session import FetchSessionCache
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.requests._subsystems import Storage
 from odradek.broker.requests.context import BrokerContext
@@ -101,8 +101,8 @@ def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager,
         rebuilds=None if context.tiering is None else context.tiering.rebuilds,
     )
     slots = config.get_int("max.incremental.fetch.session.cache.slots")
-    sessions = FetchSessionCache(slots, context.clock, context.chance, context.metrics)
-    return Storage(manager, RoleChanges(manager), FetchManager(sessions), config.get_int("fetch.max.bytes"))
+    bounds = Bounds(SessionCache(slots, context.clock, context.chance, context.metrics))
+    return Storage(manager, RoleChanges(manager), bounds, config.get_int("fetch.max.bytes"))
 
 
 def start_conversions(context: BrokerContext, started: Started, max_files: int) -> None:

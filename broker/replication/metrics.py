@@ -92,7 +92,7 @@ class ReplicaMetrics:
         self._has_topic = has_topic
         # Lock-free: a deque takes and gives single entries in one step.
         self._appends: deque[tuple[str, int, int, int]] = deque()
-        self._reads: deque[str | tuple[str, int]] = deque()
+        self._reads: deque[str | tuple[str, int] | frozenset[tuple[str, int]]] = deque()
         self._sent: deque[tuple[str, int]] = deque()
         self._flush_lock = threading.Lock()
         self.all_topics = TopicMeters(metrics, None)
@@ -146,6 +146,15 @@ class ReplicaMetrics:
         for topic, alike in groupby(map(_FIRST, map(_FIRST, entries))):
             self.fetch_requested(topic, len(list(alike)) * times)
 
+    def all_read(self, widths: frozenset[tuple[str, int]], times: int) -> None:
+        """So many reads of a reader's partitions, which are counted by topic. As in Kafka, unchanged ones count too."""
+        reads = self._reads
+        reads.append(widths)
+        if times > 1:
+            reads.extend(repeat(widths, times - 1))
+        if len(reads) >= _PENDING_BOUND:
+            self.flush()
+
     def sent(self, topic: str, size: int) -> None:
         """Records of one partition to a consumer."""
         sent = self._sent
@@ -197,9 +206,10 @@ class ReplicaMetrics:
                 meters.bytes_in.mark(size)
                 meters.messages_in.mark(messages)
         for read, count in reads.items():
-            topic, times = (read, 1) if isinstance(read, str) else read
-            for meters in self._both(topic):
-                meters.total_fetch.mark(count * times)
+            widths = read if isinstance(read, frozenset) else [(read, 1) if isinstance(read, str) else read]
+            for topic, times in widths:
+                for meters in self._both(topic):
+                    meters.total_fetch.mark(count * times)
         for topic, size in _totals(sent):
             for meters in self._both(topic):
                 meters.bytes_out.mark(size)

@@ -23,6 +23,7 @@ from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderA
 from odradek.broker.replication.partition_environment import PartitionEnvironment
 from odradek.controller._quorum import machines_of, spanned, spare
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
+from odradek.log.partition._changes import Changes
 from odradek.log.partition._cuts import keep_gap, start_after_remote
 from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run, flush_run, is_flush_due, write_run
 from odradek.log.partition.follower_appends import append_unflushed
@@ -52,6 +53,7 @@ class Partition:
     __slots__ = (
         "adding_replicas",
         "assignment",
+        "changes",
         "controller_epoch",
         "environment",
         "future_log",
@@ -84,7 +86,9 @@ class Partition:
         self.removing_replicas: tuple[int, ...] = ()
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
-        self.replica = Replica(topic_partition)
+        self.changes = Changes()
+        """Its log announces through it too."""
+        self.replica = Replica(topic_partition, self.changes)
 
     # ------------------------------------------------------------------ facts about it
 
@@ -285,6 +289,7 @@ class Partition:
     def _ensure_log(self, topic_id: bytes, *, is_new: bool) -> PartitionLog:
         if self.log is None:
             self.log = self.environment.create_log(self.topic_partition, topic_id, is_new=is_new, is_future=False)
+            self.log.local.changes = self.changes
             self.replica.acknowledged.load(self.log)
             if topic_id != ZERO_UUID and self.log.topic_id is None and self.log.latest_epoch is not None:
                 found = history_at_adoption(self.log, self.replica.state.told_epoch)
@@ -301,7 +306,9 @@ class Partition:
     def assign_topic_id(self, topic_id: bytes) -> None:
         if self.log is not None and self.log.topic_id is None:
             self.log.assign_topic_id(topic_id)
-        self.topic_id = topic_id
+        if topic_id != self.topic_id:
+            self.topic_id = topic_id
+            self.changes.announce()
 
     def known_topic_id(self) -> bytes | None:
         """The id this partition was made with, or that its log on disk was written under, if any."""
@@ -358,10 +365,8 @@ class Partition:
             write_run(log, run, run.batches if has_enough else self._below_min_isr(run, log), epoch)
             if run.aside and all(map(run.has_failed, run.batches)):
                 return False
-            if self.remote_replicas:
-                self.end_rests()
-                if not all(map(run.needs_all_replicas, run.batches)):
-                    self.replica.acknowledged.note_append(log, is_exposed=not has_enough)
+            if self.remote_replicas and not all(map(run.needs_all_replicas, run.batches)):
+                self.replica.acknowledged.note_append(log, is_exposed=not has_enough)
             if not is_flush_due(log):
                 if not self.remote_replicas:
                     return self._advance_alone(log, log.local.end)
@@ -477,7 +482,6 @@ class Partition:
             self.truncations += 1
             start_after_remote(log, offset, log_start_offset, epochs, snapshot, salvages=salvages)
             self.environment.log_manager.maintenance.checkpoint(log.parent_dir)
-            self.end_rests()
 
     @contextmanager
     def _future_log_errors(self, is_future: bool) -> Iterator[None]:
@@ -537,10 +541,7 @@ class Partition:
                 if not (caught_up and environment.is_alive(broker_id)):
                     continue
             candidate = replica.log_end_offset_metadata
-        if candidate.message_offset < 0 or log.maybe_increment_high_watermark(candidate) is None:
-            return False
-        self.end_rests()
-        return True
+        return candidate.message_offset >= 0 and log.maybe_increment_high_watermark(candidate) is not None
 
     def _advance_alone(self, log: PartitionLog, mark: LogOffsetMetadata) -> bool:
         """`maybe_advance_high_watermark` up to `mark`, for a leader without followers."""
@@ -585,13 +586,15 @@ class Partition:
 
         Nothing else sets its state. Raises IllegalIsrEventError, and changes nothing, for what cannot happen now.
         """
-        self.end_rests()
         effect, self.isr_state = transition(self.isr_state, event, told)
+        self.changes.announce()
         return effect
 
     def forget_positions(self) -> None:
         """Under `lock`: the log has other files, in which the places of the followers' offsets mean nothing."""
-        self.end_rests()
+        if self.log is not None:
+            self.log.local.changes = self.changes
+        self.changes.announce()
         for replica in self.remote_replicas.values():
             replica.log_end_offset_metadata = LogOffsetMetadata(replica.log_end_offset)
         self.tidy_marker()
@@ -609,8 +612,7 @@ class Partition:
     def end_rests(self) -> None:
         """Under `lock`: followers whose fetches left the partition out have to look at it again, or to be told."""
         for replica in self.remote_replicas.values():
-            if replica.rest is not None:
-                replica.end_rest(self.topic_partition)
+            replica.end_rest(self.topic_partition)
 
 
 def _told(state: LeaderAndIsrPartitionState, recovery: LeaderRecoveryState) -> LeaderAndIsr:

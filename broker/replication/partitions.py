@@ -45,10 +45,12 @@ class Partitions:
     def put(self, tp: TopicPartition, slot: Partition | OfflineSlot) -> None:
         """Make or replace a slot. Call under the state change lock."""
         with self._counting:
-            if tp not in self.slots:
+            if (former := self.slots.get(tp)) is None:
                 self._of_topic[tp.topic] = self._of_topic.get(tp.topic, 0) + 1
             self.slots[tp] = slot
             self._revision = object()
+        if isinstance(former, Partition):
+            former.changes.announce()
 
     def remove(self, tp: TopicPartition) -> Partition | OfflineSlot | None:
         """Take a slot out, which is returned if there was one. Call under the state change lock."""
@@ -61,6 +63,8 @@ class Partitions:
                     self._of_topic[tp.topic] = left
                 else:
                     del self._of_topic[tp.topic]
+        if isinstance(slot, Partition):
+            slot.changes.announce()
         return slot
 
     def admitted(self, tp: TopicPartition) -> Partition:

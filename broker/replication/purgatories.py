@@ -2,47 +2,17 @@
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Hashable, Iterable
-from typing import Any, TypeVar
+from collections.abc import Hashable
+from typing import TypeVar
 
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._kept import KeptPurgatory
 from odradek.timer.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory, Watched
 from odradek.timer.timer import Timer
 from odradek.timer.worker import Workers
 
 _P = TypeVar("_P", bound=Purgatory[DelayedOperation])
-_Listener = Callable[[Any], None]
-"""It gets the partition."""
-
-
-class _FetchPurgatory(Purgatory[DelayedOperation]):
-    """A fetch can also listen to whole topics here. It learns which partition is checked, without a key for each."""
-
-    def __init__(self, *arguments: Any, **options: Any) -> None:
-        self.listeners: dict[str, dict[_Listener, None]] = {}
-        """By topic. Reading is lock-free: a look-up and a copy are one step each."""
-        self._listeners_lock = threading.Lock()
-        super().__init__(*arguments, **options)
-
-    def listen(self, topics: Iterable[str], listener: _Listener) -> None:
-        with self._listeners_lock:
-            for topic in topics:
-                self.listeners.setdefault(topic, {})[listener] = None
-
-    def stop_listening(self, topics: Iterable[str], listener: _Listener) -> None:
-        with self._listeners_lock:
-            for topic in topics:
-                del self.listeners[topic][listener]
-                if not self.listeners[topic]:
-                    del self.listeners[topic]
-
-    def check_and_complete(self, key: Hashable) -> int:
-        if self.listeners and isinstance(key, tuple):
-            for listener in list(self.listeners.get(key[0], ())):
-                listener(key)
-        return Purgatory.check_and_complete(self, key)
 
 
 class DelayedOperations:
@@ -63,15 +33,15 @@ class DelayedOperations:
             )
 
         self.produce = purgatory("Produce", Purgatory[DelayedOperation])
-        self.fetch = purgatory("Fetch", _FetchPurgatory)
+        self.fetch = purgatory("Fetch", KeptPurgatory)
         self.delete_records = purgatory("DeleteRecords", Purgatory[DelayedOperation])
         self.elect_leader = purgatory("ElectLeader", Purgatory[DelayedOperation])
         self.share_fetch: Purgatory[DelayedOperation] | None = None
         self._has_operations = Watched(self.fetch, self.produce, self.delete_records)
 
     def is_watched(self, key: TopicPartition) -> bool:
-        """Whether `check_all` of a partition has anything to look at."""
-        return self._has_operations(key) or key[0] in self.fetch.listeners
+        """Whether `check_all` of a partition has anything to look at. A fetch has its own check queued."""
+        return self._has_operations(key)
 
     def add_share_fetch(self, purgatory: Purgatory[DelayedOperation]) -> None:
         """Check this one too from now on. A broker has it only once it has had a share consumer."""
@@ -106,6 +76,9 @@ class DelayedOperations:
     def check_fetches_of(self, follower: Hashable) -> None:
         """After this broker has come to lead more that the follower has."""
         self.fetch.check_and_complete(follower)
+        for operation in list(self.fetch.waiting):
+            if operation.owner == follower:
+                operation.try_complete()
 
     def shutdown(self) -> None:
         """Stop the timers; what still waits is not completed."""

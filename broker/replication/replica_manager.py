@@ -17,8 +17,8 @@ from odradek.broker.replication._health.partition_metrics import COUNTS, Partiti
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._health.stalls import hosted_in
 from odradek.broker.replication._leader import partition_reads
-from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers, FollowerKey
-from odradek.broker.replication._leader.fetch_reads import PausedFetch, read_entries
+from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers
+from odradek.broker.replication._leader.fetch_reads import Callback, PausedFetch, read_entries
 from odradek.broker.replication._leader.isr_changes import _check_front, _release_eligible, maybe_shrink_isr
 from odradek.broker.replication._leader.missed_starts import MissedStarts
 from odradek.broker.replication._leader.replica_selector import ReplicaSelector
@@ -26,7 +26,7 @@ from odradek.broker.replication._leader_appender import LeaderAppender, _Write
 from odradek.broker.replication._repair.peers import Peers
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication._replica import events
-from odradek.broker.replication._replica.remote_tier import AwaitedRead, RemoteTier, remote_tier_of
+from odradek.broker.replication._replica.remote_tier import RemoteTier
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
 from odradek.broker.replication.log_dirs import future_log
@@ -43,10 +43,9 @@ from odradek.broker.replication.results import (
     FetchParams,
     LogReadResult,
 )
-from odradek.broker.replication.waiting._delayed_remote_fetch import DelayedRemoteFetch, choose_downloads
+from odradek.broker.replication.waiting._reader import SingleFetch
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
-from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Standby
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.log._directory.log_dir import Lane
 from odradek.log.management.manager import LogManager
@@ -112,7 +111,7 @@ class ReplicaManager:
         self.traffic = traffic
         self.fetchers = fetchers
         self.awaited = AwaitedFollowers(clock, config.get_int("replica.fetch.wait.max.ms"), self.is_alive)
-        self._selector = selector
+        self.selector = selector
         self.selects_replicas = selector is not None
         """Whether a consumer may be sent to another replica."""
         self.remote_tier: RemoteTier | None = None
@@ -358,95 +357,16 @@ class ReplicaManager:
         self,
         params: FetchParams,
         entries: Sequence[FetchEntry],
-        callback: FetchCallback,
-        standby: Standby | None = None,
+        callback: Callback,
+        standby: Any = None,
         earlier: Sequence[LogReadResult | None] | None = None,
     ) -> None:
         """Read; answer at once if there is enough or anything to report, else wait in the purgatory.
 
-        With `standby` other partitions may wake meanwhile; reading them is left to the callback. See `read_from_log`
-        for `earlier`.
+        The wait also ends when a partition of a `standby` wakes; reading it is left to the callback. `earlier` has no
+        effect.
         """
-        results = read_entries(self, self._selector, params, entries, True, 0, earlier, True)
-        if isinstance(results, PausedFetch):
-            results.resume(callback, partial(self._respond_or_wait, params, entries, callback, standby))
-        else:
-            self._respond_or_wait(params, entries, callback, standby, results)
-
-    def _respond_or_wait(
-        self,
-        params: FetchParams,
-        entries: Sequence[FetchEntry],
-        callback: FetchCallback,
-        standby: Standby | None,
-        results: list[tuple[TopicPartition, LogReadResult]],
-    ) -> None:
-        size = 0
-        urgent, is_remote = not entries and standby is None, False
-        for _, result in results:
-            if result.size:
-                size += result.size
-            elif result.basis is None:
-                if type(result) is AwaitedRead:
-                    is_remote = True
-                elif not result.is_nothing:
-                    urgent = True
-        if is_remote:
-            self._fetch_remote(params, entries, results, urgent, callback, standby)
-            return
-        if urgent or size >= params.min_bytes or params.max_wait_ms <= 0:
-            callback(results)
-            return
-        found = [result for _, result in results]
-        if size:
-            for result in found:
-                result.release()
-        positions = [result.fetch_offset_metadata for result in found]
-        operation = DelayedFetch(params, tuple(entries), positions, self, callback, standby, found)
-        self._wait(operation, params, entries, standby)
-
-    def _wait(
-        self, operation: DelayedFetch, params: FetchParams, entries: Sequence[FetchEntry], standby: Standby | None
-    ) -> None:
-        keys: list[Any] = [tp for tp, _ in entries]
-        if params.replica_id >= 0:
-            keys.append(FollowerKey(params.replica_id))
-        elif standby is not None:
-            keys.append(standby)
-        fetches = self.delayed.fetch
-        if fetches.try_complete_else_watch(operation, keys, has_looked=True) or standby is None:
-            return
-        standby.wait(operation, fetches.watch)
-        if not operation.is_completed and standby.woken():
-            operation.safe_try_complete()  # it woke before there was anything to be watched
-
-    def _fetch_remote(
-        self,
-        params: FetchParams,
-        entries: Sequence[FetchEntry],
-        results: list[tuple[TopicPartition, LogReadResult]],
-        urgent: bool,
-        callback: FetchCallback,
-        standby: Standby | None,
-    ) -> None:
-        """Start the downloads of a fetch. Records that are at hand wait no longer than they would without them.
-
-        As in Kafka, a fetch that has none waits for `remote.fetch.max.wait.ms`, whatever its own limit.
-        """
-        found = [result for _, result in results]
-        awaited, size = choose_downloads(params, found), sum(result.size for result in found)
-        wait_ms = remote_tier_of(self.remote_tier).max_wait_ms
-        if size:
-            wait_ms = 0 if size >= params.min_bytes else min(wait_ms, params.max_wait_ms)
-        if urgent or wait_ms <= 0:
-            for read in awaited:
-                read.request()
-            callback(results)
-            return
-        for result in found:
-            result.release()
-        operation = DelayedRemoteFetch(params, tuple(entries), found, awaited, self, callback, wait_ms, standby)
-        self._wait(operation, params, entries, standby)
+        SingleFetch(self, self._action_queue, params, entries, callback, standby).fetch()
 
     def expect_followers(self, partitions: Sequence[Partition]) -> None:
         """This broker leads `partitions` anew: the waits of their followers end, whose next fetch begins with them."""
@@ -464,11 +384,11 @@ class ReplicaManager:
     ) -> list[tuple[TopicPartition, LogReadResult]] | PausedFetch:
         """Read every entry in order within the byte limits; the first non-empty one may exceed them.
 
-        `read_before` are bytes that the answer has already. `earlier` has a previous result or None for each entry; one
-        that found nothing is returned again if nothing has changed since, and does not count as a follower's progress.
-        One that `defers` returns a `PausedFetch` rather than wait for a disk.
+        `read_before` are bytes that the answer has already. One that `defers` returns a `PausedFetch` rather than wait
+        for a disk. `earlier` has no effect.
         """
-        return read_entries(self, self._selector, params, entries, update_followers, read_before, earlier, defers)
+        self.metrics.partitions_read(entries)
+        return read_entries(self, self.selector, params, entries, update_followers, read_before, defers)
 
     # ------------------------------------------------------------------ deletes
 

@@ -62,6 +62,7 @@ class FetchParams:
         "reader",
         "replica_epoch",
         "replica_id",
+        "takes_bytes",
         "version",
     )
 
@@ -89,6 +90,8 @@ class FetchParams:
         self.hard_max_bytes = version <= 2
         self.reader = isolation * 2 + self.only_leader
         """Equal for fetches that may see the same."""
+        self.takes_bytes = False
+        """Whether a result may have its records as bytes."""
 
     @property
     def is_from_follower(self) -> bool:
@@ -159,11 +162,10 @@ class LogReadResult:
         self.aborted_transactions = aborted_transactions
         self.diverging_epoch = diverging_epoch
         self.preferred_read_replica = preferred_read_replica
-        self.basis: tuple[Any, ...] | None = None
-        """Of a read that found the reader at its end: what the result depends on beside its offsets. It is what was
-        asked, the `reader`, and the partition's leader epoch, leader and topic id."""
+        self.basis: Any = None
+        """The `Partition`, if the read found the reader at its end. The result then holds until that has a change."""
         self.encoded: tuple[int, str | bytes, bytes] | None = None
-        """Of a result that may be sent again: a version of Fetch, the topic in it, and its part of the response."""
+        """The broker does not use this released name."""
 
     @property
     def is_nothing(self) -> bool:
@@ -176,7 +178,8 @@ class LogReadResult:
         if records is not None:
             self.records = None
             self.size = 0
-            records.release()
+            if type(records) is not bytearray:
+                records.release()
 
 
 class DeleteRecordsResult(NamedTuple):

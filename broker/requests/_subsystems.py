@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from odradek.broker.admin.configs import ConfigAdmin
     from odradek.broker.config.share_settings import ShareGroupSettings
     from odradek.broker.config.view import ConfigView
-    from odradek.broker.fetching.fetch_contexts import FetchManager
+    from odradek.broker.fetching._bounds import Bounds
     from odradek.broker.groups.coordinator import GroupCoordinator
     from odradek.broker.replication.become_leader_or_follower import RoleChanges
     from odradek.broker.replication.replica_manager import ReplicaManager
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 class Storage:
     replica_manager: ReplicaManager
     role_changes: RoleChanges
-    fetch_manager: FetchManager
+    fetch_manager: Bounds
     fetch_max_bytes: int
 
 

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.cluster.features import Features
-from odradek.broker.fetching._repeated import RepeatedFetches
 from odradek.broker.fetching.conversion_queue import ConversionQueue, RunConversion, run_at_once
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests._holds.purgatory import Holds
@@ -82,7 +81,8 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         self.action_queue = ActionQueue()
         self.start_gate = StartGate()
         self.holds = Holds()
-        self.repeated_fetches = RepeatedFetches()
+        self.repeated_fetches = None
+        """The broker does not use this released name."""
         self.read_ahead = ReadAhead(1)
         self.stall_gate: Callable[[Any], bool] | None = None
         """Set only while a log directory keeps requests away. It gets each call, and says whether it has taken it."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from struct import Struct
 from typing import Final
 
-from odradek.broker.fetching.fetch_session import FINAL_EPOCH
+from odradek.broker.fetching._sessions import FINAL_EPOCH
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests._fetch.admission import serve

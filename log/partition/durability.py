@@ -213,12 +213,14 @@ class LogDurability(LogBase):
         """Let go of all files without touching the disk; the log answers `StorageError` from now on."""
         with self.lock, self.files_lock:
             self.offline = True
+            self.local.changes.announce()
             self.local.close_handles()
 
     def delete(self) -> None:
         """Remove the partition directory with everything in it."""
         with self.lock, self.io(f"deleting {self.directory}"), self.files_lock:
             self.offline = True
+            self.local.changes.announce()
             self.local.delete_directory()
         # Nothing is written any more. The log and its epochs know each other: thirty objects that would wait for a
         # garbage collection, which come minutes apart, and hours for what has seen two of them.

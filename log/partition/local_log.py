@@ -29,6 +29,8 @@ from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition._changes import APPEND, UNWATCHED
+from odradek.log.partition._newest import NewestBytes
 from odradek.log.partition._read_checks import MUST_WAIT, CheckedRead, RecentReads
 from odradek.log.partition.fetch_data import EMPTY_RANGE, FetchDataInfo
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
@@ -69,6 +71,7 @@ class LogEnvironment:
         self.writes = BackgroundWrites(scheduler)
         self.bound = bound if bound is not None else OpenFileBound(DEFAULT_OPEN_FILES)
         self.on_io_error = on_io_error
+        self.newest = NewestBytes()
         self.revision = object()
         """Lock-free: replaced after the settings or the topic id of a log have changed."""
         self._records_starts = False
@@ -131,6 +134,7 @@ class LocalLog:
         "_flush_lock",
         "_log_dir",
         "_reads",
+        "changes",
         "config",
         "directory",
         "end",
@@ -158,6 +162,8 @@ class LocalLog:
         self.segments = segments
         self.recovery_point = recovery_point
         self.end = next_offset
+        self.changes = UNWATCHED
+        """A broker's partition replaces this with its own."""
         self.env = env
         self._log_dir = env.disks[self.parent_dir]
         self.last_flushed_ms = env.clock.wall_ms()
@@ -190,6 +196,7 @@ class LocalLog:
         self.end = LogOffsetMetadata(offset, active.base_offset, active.size)
         if self.recovery_point > offset:
             self.recovery_point = offset
+        self.changes.announce()
 
     # ---- appending
 
@@ -203,11 +210,15 @@ class LocalLog:
     ) -> None:
         """Write to the active segment and move the log end offset behind `last_offset`. Raises `OSError`."""
         active = self.segments.active
-        if self.env.clock.monotonic_ns() >= active.checked.renew_ns:
-            active.checked.begin_writes(first_offset, active.size, self.env.clock.monotonic_ns())
-        active.append(first_offset, last_offset, max_timestamp, offset_of_max_timestamp, records)
+        if (now_ns := self.env.clock.monotonic_ns()) >= active.checked.renew_ns:
+            active.checked.begin_writes(first_offset, active.size, now_ns)
+        position = active.append(first_offset, last_offset, max_timestamp, offset_of_max_timestamp, records)
         self.end = tuple.__new__(LogOffsetMetadata, (last_offset + 1, active.base_offset, active.records.size))
         self._log_dir.appended += len(records)
+        changes = self.changes
+        if (watchers := changes.of_end or changes.of_committed) or changes.newest:
+            self.env.newest.add(changes, bool(watchers), first_offset, position, records, now_ns)
+            changes.announce(APPEND)
         if self.env.disks.reserves.is_tight:
             self.env.disks.reserves.spend(self._log_dir.path)
 
@@ -244,6 +255,7 @@ class LocalLog:
         segment = self.new_segment(base_offset)
         self.segments.add(segment)
         self.end = LogOffsetMetadata(self.log_end_offset, base_offset, 0)
+        self.changes.announce()
         return segment
 
     def new_segment(self, base_offset: int) -> LogSegment:

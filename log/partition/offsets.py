@@ -12,6 +12,7 @@ from odradek.log.errors import (
     LogError,
     OffsetOutOfRangeError,
 )
+from odradek.log.partition._changes import WATERMARK
 from odradek.log.partition._start import events
 from odradek.log.partition._start.machine import Effect
 from odradek.log.partition._start.owner import take
@@ -87,6 +88,7 @@ class LogOffsets(LogDurability):
         if self._first_unstable is not None or self.producers.has_unstable:
             self.producers.on_high_watermark_updated(offset)
             self.update_first_unstable_offset()
+        self.local.changes.announce(WATERMARK)
         # That the last stable offset is not above it is how that is made.
         assert self.start.offset <= offset <= self.local.end.message_offset, f"inconsistent log offsets: {self!r}"
 
@@ -118,19 +120,20 @@ class LogOffsets(LogDurability):
 
     def update_first_unstable_offset(self) -> None:
         """Take over the oldest undecided transaction's offset from the producer state. A reader looks up its place."""
-        offset = self.producers.first_unstable_offset
-        if offset is None:
-            self._first_unstable = None
-            return
-        offset = max(offset, self.start.offset)
-        known = self._first_unstable
-        if known is None or known.message_offset != offset:
-            self._first_unstable = LogOffsetMetadata(offset)
+        offset, known = self.producers.first_unstable_offset, self._first_unstable
+        if offset is not None:
+            offset = max(offset, self.start.offset)
+        if offset != (None if known is None else known.message_offset):
+            stable = self.last_stable_offset
+            self._first_unstable = None if offset is None else LogOffsetMetadata(offset)
+            if self.last_stable_offset != stable:
+                self.local.changes.announce(WATERMARK)
 
     def forget_unstable_position(self) -> None:
         """Under the lock, when the segment that has the first unstable offset may be replaced."""
         self._first_unstable = None
         self.update_first_unstable_offset()
+        self.local.changes.announce()
 
     def _metadata_of(self, offset: int) -> LogOffsetMetadata:
         return self.reading(lambda: self.local.offset_metadata(offset))

@@ -88,7 +88,7 @@ class ConnectionInfo:
         """Set for a broker whose requests serve many partitions: how long one may wait. If a disk keeps the response,
         the connection is closed, so that the broker can go on with the partitions of the other disks."""
         self.repeated: dict[int, Any] = {}
-        """By API key: what a group handler keeps of this connection's last request, to recognize the next one."""
+        """By API key: what a handler keeps of this connection's last request. Its `close` is called at the end."""
         self.token_authenticated = False
         self.software_name = UNKNOWN_SOFTWARE
         self.software_version = UNKNOWN_SOFTWARE

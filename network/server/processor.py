@@ -343,9 +343,11 @@ class Processor:
         if self._stopping:
             self._loop.stop()
             return
-        self._register_new()
+        if self._new.queue:  # most wake-ups are for a response, and an empty queue would raise
+            self._register_new()
         self._writer.deliver_queued()
-        self._reader.memory_available()
+        if self._memory_pool is not None:
+            self._reader.memory_available()
         for chore in self._chores.copy():
             del self._chores[chore]
             chore()
@@ -385,6 +387,8 @@ class Processor:
     def _on_closed(self, connection: ServerConnection) -> None:
         self._writer.forget(connection)
         self._reader.forget(connection)
+        for kept in list(connection.info.repeated.values()):
+            kept.close()
         if connection.info.on_close is not None:
             connection.info.on_close(connection.info.id)
 

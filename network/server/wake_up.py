@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import socket
 
 
@@ -18,13 +17,17 @@ class WakeUp:
         return self._reader.fileno()
 
     def wake(self) -> None:
-        with contextlib.suppress(BlockingIOError, OSError):  # full: the reader has been woken already
+        try:  # noqa: SIM105  (each response from another thread comes here)
             self._writer.send(b"\0")
+        except OSError:  # full: the reader has been woken already
+            pass
 
     def clear(self) -> None:
-        with contextlib.suppress(BlockingIOError):
+        try:
             while len(self._reader.recv(4096)) == 4096:
                 pass
+        except BlockingIOError:
+            pass
 
     def close(self) -> None:
         self._reader.close()

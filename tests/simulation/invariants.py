@@ -47,6 +47,7 @@ class Invariant(Enum):
     STATIC_MEMBERSHIP = "a static member that was closed can join again under either protocol"
     TOPIC_IDENTITY = "a group never gets an offset of an earlier topic of the same name"
     KNOWN_TOPICS = "no broker reports an existing topic as unknown once it has served it"
+    SUBSCRIPTIONS = "a partition that a fetch leaves out has nothing that a fresh read would report"
     KEPT_DECISIONS = "a route, a window or a commit's decision that an append uses equals one that is made anew"
     REPLAY = "a replay of a coordinator's log equals its memory"
     SHARE_DELIVERY = "a share group gets each record until it is accepted, rejected or at the delivery limit"

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from benchmarks.bytecode_bound import grown, load, store, this_version
+from benchmarks.bytecode_bound import grown, load, shrunk, store, this_version
 from tests.support.paths import ROOT
 from tests.support.platforms import linux_only
 from tests.support.prerequisites import unavailable
@@ -21,6 +21,7 @@ TURNS = {
     "turn of 100 fetches woken by a produce": ("fetch 1 record", 1500),
 }
 """Each with the lone request whose work its requests share, and the most bytecodes that may be stored for it."""
+REPLICATED = {f"replicated {what}, {side}" for what in ("produce", "commit") for side in ("leader", "follower")}
 
 
 @linux_only("the bounds count Linux's code paths")
@@ -37,8 +38,8 @@ def test_no_path_has_grown() -> None:
 
 def test_the_stored_paths_are_whole() -> None:
     for workloads in load().values():
-        assert set(workloads) == ONE_CONNECTION | set(TURNS)
-        assert all(sum(workloads[name].values()) > 1000 for name in ONE_CONNECTION)
+        assert set(workloads) == ONE_CONNECTION | set(TURNS) | REPLICATED
+        assert all(sum(workloads[name].values()) > 1000 for name in ONE_CONNECTION | REPLICATED)
         for name, (lone, limit) in TURNS.items():
             assert 500 < sum(workloads[name].values()) < min(limit, 0.6 * sum(workloads[lone].values()))
 
@@ -56,6 +57,11 @@ def test_a_path_that_is_as_stored_or_shorter_is_not_named() -> None:
     assert grown(BOUND, BOUND) == []
     assert grown({"produce": {"a.py f": 949.0, "b.py g": 100.0}}, BOUND) == [], "within the allowed 5%"
     assert grown({"produce": {"a.py f": 10.0}}, BOUND) == []
+
+
+def test_a_bound_that_is_too_generous_is_named() -> None:
+    assert shrunk({"produce": {"a.py f": 953.0}}, BOUND) == []
+    assert shrunk({"produce": {"a.py f": 950.0}}, BOUND) == ["produce: only 950 bytecodes a request, 1,000 are stored"]
 
 
 def test_a_workload_of_which_nothing_is_stored_is_named() -> None:

@@ -194,7 +194,7 @@ class FullDisks:
         with partition.lock:
             log, now_ms = partition.leader_log(), self._clock.wall_ms()
             for follower in partition.remote_replicas.values():
-                fetched_ms = follower.last_fetch_ms if follower.rest is None else follower.rest.fetched_ms
+                fetched_ms = max(follower.last_fetch_ms, follower.rest.fetched_ms if follower.rest else 0)
                 if log is None or not fetched_ms - NOTICE_MS <= follower.full_at_ms <= now_ms:
                     follower.full_directory, follower.is_paused = "", False
                 elif follower.is_paused and follower.broker_id in partition.isr_state.isr:

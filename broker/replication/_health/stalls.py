@@ -94,6 +94,9 @@ class StalledReplicas:
     def _check_waiting(self) -> None:
         """A stuck thread may have owed checks to other partitions, and a directory that is back has news."""
         for partition in self._partitions.online():
+            partition.changes.announce()
+        self._delayed.fetch.check_due()
+        for partition in self._partitions.online():
             if self._delayed.is_watched(partition.topic_partition):
                 self._delayed.fetch.check_and_complete(partition.topic_partition)
                 if self._partitions.availability.admit(Use.READ, partition.topic_partition) is GO:

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice, repeat
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from odradek.broker.replication._availability import Busy
 from odradek.broker.replication._leader import partition_reads
@@ -16,7 +15,6 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchEntry, FetchParams, FetchPartitionData, LogReadResult
 from odradek.log._directory.admission import GO, REFUSE, Use
 from odradek.log._directory.log_dir import Lane, LogDir
-from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -32,8 +30,6 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("broker.replication.replica_manager")
 
-_NO_RESULTS: Final[Iterable[LogReadResult | None]] = repeat(None)
-_LOG_END: Final = FetchIsolation.LOG_END
 
 Results = list[tuple[TopicPartition, LogReadResult]]
 Callback = Callable[[Results], None]
@@ -56,7 +52,6 @@ def read_entries(
     entries: Sequence[FetchEntry],
     is_progress: bool,
     read_before: int,
-    earlier: Iterable[LogReadResult | None] | None,
     defers: bool,
 ) -> Results | PausedFetch:
     """See `ReplicaManager.read_from_log`.
@@ -68,19 +63,12 @@ def read_entries(
     limit = params.max_bytes - read_before if params.max_bytes > read_before else 0
     min_one_message = not params.hard_max_bytes and not read_before
     slots = manager.partitions.slots
-    if earlier is None or (selector is not None and client is not None):  # its choice depends on more than a basis
-        earlier = valid = _NO_RESULTS
-    else:
-        valid = still_valid(manager.partitions, params, entries, earlier)
     results: Results = []
     moved: list[TopicPartition] = []
     disks = manager.partitions.availability.disks
-    for (tp, data), result in zip(entries, valid):  # noqa: B905
+    for tp, data in entries:
         if disks.is_blocking and manager.partitions.availability.admit(Use.READ, tp) is not GO:
             results.append((tp, _not_yet(manager.partitions, tp, params, data)))
-            continue
-        if result is not None:
-            results.append((tp, result))
             continue
         partition = slots.get(tp)
         try:
@@ -103,40 +91,12 @@ def read_entries(
                 min_one_message = False
                 limit = limit - size if limit > size else 0
         elif type(result) is ColdRead:
-            manager.metrics.partitions_read(entries[: len(results)])
             _check_moved(manager, moved)
-            return PausedFetch(
-                manager, selector, params, entries, is_progress, read_before, earlier, results, result.directory
-            )
+            return PausedFetch(manager, selector, params, entries, is_progress, read_before, results, result.directory)
         results.append((tp, result))
-    manager.metrics.partitions_read(entries)
     if moved:
         _check_moved(manager, moved)
     return results
-
-
-def still_valid(
-    partitions: Partitions, params: FetchParams, entries: Sequence[FetchEntry], earlier: Iterable[LogReadResult | None]
-) -> list[LogReadResult | None]:
-    """Each earlier result that found nothing and that a read would give again, and None in place of any other.
-
-    This is a look without the locks: a change that it misses counts as made after the read.
-    """
-    slot_of, reader, sees_end = partitions.slots.get, params.reader, params.isolation is _LOG_END
-    return [
-        result
-        if result is not None
-        and type(partition := slot_of(tp)) is Partition
-        and (log := partition.log) is not None
-        and result.high_watermark == log.high_watermark
-        and result.basis == (data, reader, partition.replica.state, partition.topic_id)
-        and result.last_stable_offset == log.last_stable_offset
-        and result.log_start_offset == log.start.offset
-        and not log.offline
-        and not (sees_end and result.leader_log_end_offset != log.local.end.message_offset)
-        else None
-        for (tp, data), result in zip(entries, earlier)  # noqa: B905  (slow with the keyword)
-    ]
 
 
 @dataclass(slots=True)
@@ -149,7 +109,6 @@ class PausedFetch:
     entries: Sequence[FetchEntry]
     is_progress: bool
     read_before: int
-    earlier: Iterable[LogReadResult | None]
     results: Results
     """The results of the entries before that partition."""
     directory: LogDir
@@ -179,8 +138,7 @@ class PausedFetch:
 
     def _read_rest(self) -> Results | PausedFetch:
         done, size = len(self.results), self.read_before + sum(result.size for _, result in self.results)
-        entries, earlier = self.entries[done:], list(islice(self.earlier, done, len(self.entries)))
-        return read_entries(self.manager, self.selector, self.params, entries, self.is_progress, size, earlier, True)
+        return read_entries(self.manager, self.selector, self.params, self.entries[done:], self.is_progress, size, True)
 
 
 def _check_moved(manager: Replicas, moved: list[TopicPartition]) -> None:

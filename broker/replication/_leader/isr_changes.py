@@ -51,7 +51,8 @@ def update_follower(
             log_start_offset != replica.log_start_offset and partition.environment.delayed.num_delete_records > 0
         )
         old_low = partition.low_watermark() if watches_low_watermark else -1
-        old_end = replica.log_end_offset
+        if fetch_offset.message_offset < (old_end := replica.log_end_offset):
+            replica.end_rest(partition.topic_partition)  # the follower may have another session, which rests
         replica.update_fetch_state(fetch_offset, log_start_offset, fetch_time_ms, leader_end_offset, broker_epoch)
         moved = watches_low_watermark and partition.low_watermark() > old_low
         expand = None

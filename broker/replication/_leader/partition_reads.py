@@ -85,9 +85,11 @@ def read_records(
                     result.diverging_epoch = diverging
                     return result
             if not log.offline and offset == (place := log.read_limit(isolation)).message_offset:
-                result.basis = (data, params.reader, partition.replica.state, partition.topic_id)
+                result.basis = partition
                 if isolation is _TXN_COMMITTED:
                     result.aborted_transactions = []
+            elif params.takes_bytes and (kept := _from_newest(log, offset, isolation, max_bytes, result)):
+                place = kept
             else:
                 size = max_bytes if max_bytes > 0 else 0
                 if (info := log.read(offset, size, isolation, min_one_message, not defers)) is MUST_WAIT:
@@ -108,6 +110,24 @@ def read_records(
             partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
         )
     return result
+
+
+def _from_newest(
+    log: PartitionLog, offset: int, isolation: FetchIsolation, max_bytes: int, result: LogReadResult
+) -> LogOffsetMetadata | None:
+    """Put the records into the result if they are among the log's newest bytes. Returns where they start."""
+    newest = log.local.changes.newest
+    if newest is None or log.missing or offset < log.start.offset:
+        return None
+    if isolation is _TXN_COMMITTED and log.local.segments.active.txn_index.may_have_entries:
+        return None
+    limit = log.read_limit(isolation)
+    if (records := newest.read(offset, limit, max_bytes, log.env.clock.monotonic_ns())) is None:
+        return None
+    result.records, result.size = records, len(records)
+    if isolation is _TXN_COMMITTED:
+        result.aborted_transactions = []
+    return tuple.__new__(LogOffsetMetadata, (offset, limit.segment_base_offset, limit.relative_position - len(records)))
 
 
 def _take(
@@ -304,7 +324,6 @@ def delete_records(partition: Partition, requested_offset: int) -> tuple[int, in
         if offset < 0 or offset > log.high_watermark:
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE)
         log.maybe_increment_log_start_offset(offset, "client delete records deletion")
-        partition.end_rests()
         return offset, partition.low_watermark()
 
 

@@ -44,7 +44,7 @@ def pass_lost_front(partition: Partition, log: PartitionLog, copies: Copies) -> 
         effects = log.change_start(answers, "no copy has the earlier segments")
         if (start := log.recorded_start) == old:
             return
-        partition.end_rests()
+        partition.changes.announce()
     log.store_start()
     if Effect.WARN_OF_LOSS in effects:
         logger.warning(

@@ -25,6 +25,7 @@ from odradek.broker.replication._replica.state import (
     StoreWait,
     may_serve,
 )
+from odradek.log.partition._changes import UNWATCHED, Changes
 from odradek.network.protocol._replica_tags import Doubt, History
 from odradek.timer.sharing import shared
 
@@ -172,11 +173,11 @@ class Replica:
     The other attributes follow from the state. They exist because each request asks for them.
     """
 
-    __slots__ = ("_name", "acknowledged", "is_leader", "leader_epoch", "may_serve", "state", "takes_writes")
+    __slots__ = ("_changes", "_name", "acknowledged", "is_leader", "leader_epoch", "may_serve", "state", "takes_writes")
 
-    def __init__(self, name: object) -> None:
+    def __init__(self, name: object, changes: Changes = UNWATCHED) -> None:
         """`name` stands for the partition in the broker's log."""
-        self._name = name
+        self._name, self._changes = name, changes
         self.acknowledged = Acknowledged()
         self._set(shared(ReplicaState()))
 
@@ -185,6 +186,8 @@ class Replica:
         with _CHANGING:
             before = self.state
             self._set(state := shared(transition(before, event)))
+        if state != before:
+            self._changes.announce()
         kind = type(event).__name__
         if type(event) not in TABLE[before.role]:
             logger.debug("%s: dropping the event %s in the role %s", self._name, kind, before.role.name)

@@ -12,11 +12,11 @@ UNKNOWN_OFFSET_METADATA = LogOffsetMetadata(UNKNOWN_OFFSET)
 
 
 class Rest(Protocol):
-    """That a follower's fetches leave a partition out, as there is nothing to tell it: `broker/fetching/standby.py`."""
+    """That a follower's fetches leave a partition out, as there is nothing to tell it: `waiting/_reader.py`."""
 
     @property
     def fetched_ms(self) -> int:
-        """When the follower last fetched."""
+        """When the follower last fetched with everything."""
         ...
 
     def end(self, topic_partition: TopicPartition) -> None:
@@ -91,7 +91,7 @@ class RemoteReplica:
 
     def reset(self, now_ms: int, epoch_start_offset: int, *, is_new_leader: bool, in_isr: bool) -> None:
         """Start over for a new leader epoch that begins at `epoch_start_offset`."""
-        self.last_caught_up_ms = now_ms if in_isr else 0
+        self.last_caught_up_ms, self.rest = now_ms if in_isr else 0, None
         if is_new_leader:
             self.log_end_offset_metadata = UNKNOWN_OFFSET_METADATA
             self.log_end_offset = UNKNOWN_OFFSET

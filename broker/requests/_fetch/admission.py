@@ -1,36 +1,26 @@
 """A group of Fetch requests: those of a turn of the event loop, or one in the handler pool.
 
-Each request has its own session, authorization and quota. Consumers that then ask for the same share the read, the wait
-and the encoding; they arrived together, so they have one deadline.
+Each request has its own reader, authorization and quota. Consumers that then ask for the same share the first one's
+fetch: its reads, its wait and its encoding. They arrived together, so they have one deadline.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from functools import partial
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.broker.fetching import _rows
-from odradek.broker.fetching._repeated import MIN_PARTITIONS
-from odradek.broker.fetching.fetch_contexts import FetchContext
-from odradek.broker.fetching.fetch_session import FINAL_EPOCH, INVALID_SESSION_ID, CachedPartition, Outcome
-from odradek.broker.replication.results import (
-    CONSUMER_REPLICA_ID,
-    DEBUGGING_REPLICA_ID,
-    FUTURE_REPLICA_ID,
-    ClientMetadata,
-    FetchEntry,
-    FetchParams,
-    LogReadResult,
-)
+from odradek.broker.fetching._sessions import FINAL_EPOCH, INITIAL_EPOCH
+from odradek.broker.replication.results import DEBUGGING_REPLICA_ID, FUTURE_REPLICA_ID, ClientMetadata
 from odradek.broker.requests._failures import fail_request
-from odradek.broker.requests._fetch.reading import Read
-from odradek.broker.requests._fetch.responses import Member, plain_call
+from odradek.broker.requests._fetch.connections import ConnectionReader
+from odradek.broker.requests._fetch.readers import NO_TOPICS, ClientReader
+from odradek.broker.requests._fetch.responses import NO_SESSION, plain_call
+from odradek.broker.requests._fetch.sessions import Session, SessionReader
 from odradek.broker.requests._fetch.wire import Asked, Parsed
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
-from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchResponse
@@ -42,79 +32,132 @@ if TYPE_CHECKING:
 
 CONSUMER_METRICS = ("FetchConsumer", "Fetch")
 _FOLLOWER_METRICS = ("FetchFollower", "Fetch")
-ANY_CLIENT = ClientMetadata("", "", "", "", "")
 _FETCH: Final = int(ApiKey.FETCH)
-_SESSIONLESS_CONSUMER: Final = INVALID_SESSION_ID, FINAL_EPOCH, CONSUMER_REPLICA_ID
-_ENTRY: Final = attrgetter("entry")
-_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
-_LOG_END, _HIGH_WATERMARK, _TXN_COMMITTED = FetchIsolation
 
 
 def serve(
     broker: BrokerContext, snapshot: MetadataSnapshot, requests: Sequence[tuple[Request, Parsed]], has_quotas: bool
 ) -> None:
     """Respond to each request, now or after its wait. An exception fails only the requests that it concerns."""
-    sessions, resolve, checks = broker.fetch_manager, snapshot.topic_names.get, not broker.authorizer.allows_everything
-    selects, max_bytes, shares = broker.replica_manager.selects_replicas, broker.fetch_max_bytes, len(requests) > 1
+    checks, selects = not broker.authorizer.allows_everything, broker.replica_manager.selects_replicas
     began_ns = _now_ns(requests) if has_quotas else 0
-    reads: list[Read] = []
-    latest: dict[tuple[Any, ...], Read] = {}
+    equal = Counter([parsed[0] for _, parsed in requests]) if len(requests) > 1 else None
+    readers: list[ClientReader] = []
+    first_of: dict[tuple[Any, ...], ClientReader] = {}
     for request, (asked, session_id, epoch) in requests:
+        session = None
         try:
             is_follower, connection = asked.replica_id >= 0, request.connection
             request.metric_names = _FOLLOWER_METRICS if is_follower else CONSUMER_METRICS
             connection.api_key = _FETCH
             call = QuotaCall(request, None, broker) if has_quotas else None
-            is_broker = is_follower and (not checks or _may_act_as_broker(broker, request))
-            if is_broker:
+            if is_broker := is_follower and (not checks or _may_act_as_broker(broker, request)):
                 connection.patience_ms = asked.max_wait_ms
-            if asked.count >= MIN_PARTITIONS and (session_id, epoch, asked.replica_id) == _SESSIONLESS_CONSUMER:
-                context = broker.repeated_fetches.context(
-                    asked.version, asked.topics, asked.isolation_level, snapshot.layout_version
-                )
-            else:
-                if asked.wanted is None:
-                    asked.wanted = _rows.decode(asked.version, asked.topics)
-                context = sessions.context(
-                    asked.version, session_id, epoch, is_broker, asked.wanted, asked.forgotten, resolve,
-                    asked.replica_id, asked.replica_epoch,
-                )  # fmt: skip
-            if context.error:
-                request.dequeued_ns = request.dequeued_ns or began_ns
-                (call or plain_call(request, broker)).respond(FetchResponse(error_code=context.error))
-                continue
-            limit = max_bytes if call is None else min(max_bytes, call.most_bytes())
-            client = _client_of(request, asked) if selects else None
-            readable, read, key = context.cached, None, None
-            if shares and readable and not is_follower:
-                key = asked, limit, client, readable[0].entry
-                read = latest.get(key)
-                # Without an authorizer, what one consumer may read every consumer may.
-                if read is not None and not checks and read.entries == [*map(_ENTRY, readable)]:
-                    read.members.append(_new(Member, (request, call, context, readable, ())))
+            if session_id or epoch != FINAL_EPOCH:
+                if isinstance(found := _session_of(broker, asked, session_id, epoch, snapshot), ErrorCode):
+                    request.dequeued_ns = request.dequeued_ns or began_ns
+                    (call or plain_call(request, broker)).respond(FetchResponse(error_code=found))
                     continue
-            needs_read = checks and not is_broker and not _is_repair(broker, request, asked)
-            readable, entries, refused = _admit(broker, snapshot, request, context, is_follower, needs_read)
-            if read is None or read.entries != entries:
-                read = Read(broker, params_of(asked, limit, client or ANY_CLIENT), entries, is_broker)
-                reads.append(read)
-                if key is not None:
-                    latest[key] = read
-            read.members.append(_new(Member, (request, call, context, readable, refused)))
+                session = found
+            limit = broker.fetch_max_bytes if call is None else min(broker.fetch_max_bytes, call.most_bytes())
+            client = _client_of(request, asked) if selects else None
+            denied = _denied(broker, request, asked, session) if checks and not is_broker else NO_TOPICS
+            member, key = (request, call, session or NO_SESSION), None
+            if equal is not None and not is_follower and equal[asked] > 1:
+                key = asked, limit, client, denied, session and session.state()
+                if (first := first_of.get(key)) is not None:
+                    first.members.append(member)
+                    continue
+            reader = session or _reader_of(broker, request, asked)
+            reader.configure(asked, limit, client, is_broker)
+            reader.admit(snapshot, denied)
+            reader.members = [member]
+            readers.append(reader)
+            if key is not None:
+                first_of[key] = reader
         except Exception as error:
+            if session is not None:
+                session.give_up()
             fail_request(request, broker, error)
     share_ns = (_now_ns(requests) - began_ns) // len(requests) if has_quotas else None
-    is_apart = shares and broker.replica_manager.disks.has_several
-    for read in reads:
+    is_apart = equal is not None and broker.replica_manager.disks.has_several
+    for reader in readers:
         if is_apart:  # a read that hangs then keeps no other waiting
-            read.members[0].request.continue_in_turn(partial(_start, broker, read, share_ns))
+            reader.members[0][0].continue_in_turn(partial(_start_apart, broker, reader, share_ns))
         else:
-            read.start(share_ns)
+            _start(reader, share_ns)
 
 
-def _start(broker: BrokerContext, read: Read, share_ns: int | None) -> None:
-    read.start(share_ns)
+def _reader_of(broker: BrokerContext, request: Request, asked: Asked) -> ClientReader:
+    """The connection closes what it keeps. Lock-free: it starts one request at a time."""
+    kept = request.connection.repeated
+    reader: ConnectionReader | None = kept.get(_FETCH)
+    if reader is None or not reader.begin():
+        reader = kept[_FETCH] = ConnectionReader(broker)
+        if request.is_gone:
+            reader.close()
+    reader.apply(asked)
+    return reader
+
+
+def _session_of(
+    broker: BrokerContext, asked: Asked, session_id: int, epoch: int, snapshot: MetadataSnapshot
+) -> SessionReader | ErrorCode | None:
+    """The session's reader, which has followed the request's changes. None for a request that ends its session."""
+    sessions, uses_topic_ids = broker.fetch_manager.sessions, asked.version >= 13
+    reader: SessionReader | ErrorCode
+    if epoch in (INITIAL_EPOCH, FINAL_EPOCH):
+        sessions.remove(session_id)
+        if epoch == FINAL_EPOCH:
+            return None
+        reader = SessionReader(broker, uses_topic_ids)
+        reader.apply(asked, snapshot.topic_names)
+        return reader
+    session: Session | None = sessions.get(session_id)
+    if session is None:
+        return ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+    if isinstance(reader := session.begin(epoch, uses_topic_ids), SessionReader):
+        reader.apply(asked, snapshot.topic_names)
+        if reader.size:
+            sessions.note_use(session, reader.size)
+        else:
+            sessions.remove(session_id)
+    return reader
+
+
+def _start(reader: ClientReader, share_ns: int | None) -> None:
+    """With quotas, `share_ns` is the time that each request has taken so far."""
+    members = reader.members
+    now_ns = members[0][0].responder.now_ns
+    if share_ns is not None:
+        began_ns = now_ns() - share_ns
+        for request, _, _ in members:
+            request.dequeued_ns = request.dequeued_ns or began_ns
+    reader.fetch(len(members))
+    if reader.members is members:
+        done_ns = now_ns()
+        for request, _, _ in members:
+            request.local_done_ns = request.local_done_ns or done_ns
+
+
+def _start_apart(broker: BrokerContext, reader: ClientReader, share_ns: int | None) -> None:
+    _start(reader, share_ns)
     broker.action_queue.run()
+
+
+def _denied(broker: BrokerContext, request: Request, asked: Asked, session: SessionReader | None) -> frozenset[str]:
+    """The topics that a client may not read. One that only claims to be a follower may read none."""
+    if session is None:
+        names = [name for name, _, rows in asked.topics if rows]
+    else:
+        names = [topic.name for topic in session.topics.values() if topic.wanted]
+    topics = [name for name in dict.fromkeys(names) if name is not None]
+    if asked.replica_id >= 0:
+        return frozenset(topics)
+    if _is_repair(broker, request, asked):
+        return NO_TOPICS
+    authorize = partial(broker.authorizer.authorize, request.connection, Operation.READ, ResourceType.TOPIC)
+    return frozenset([name for name in topics if not authorize(name)])
 
 
 def _may_act_as_broker(broker: BrokerContext, request: Request, *, explicit: bool = True) -> bool:
@@ -133,70 +176,8 @@ def _now_ns(requests: Sequence[tuple[Request, Parsed]]) -> int:
     return first.responder.now_ns()
 
 
-def _admit(
-    broker: BrokerContext,
-    snapshot: MetadataSnapshot,
-    request: Request,
-    context: FetchContext,
-    is_follower: bool,
-    checks: bool,
-) -> tuple[list[CachedPartition], list[FetchEntry], list[Outcome]]:
-    """The partitions that may be read, as the session and as the log has them, and the errors of the others.
-
-    `checks` says that the client needs a permission for each topic, which one that claims to be a follower never has.
-    """
-    readable: list[CachedPartition] = []
-    entries: list[FetchEntry] = []
-    refused: list[Outcome] = []
-    allowed: dict[str, bool] = {}
-    topic = None
-    known: Any = None
-    for cached in context.cached:
-        entry = cached.entry
-        if entry is None:
-            refused.append((cached, LogReadResult(ErrorCode.UNKNOWN_TOPIC_ID)))
-            continue
-        name, number = entry[0]
-        if name != topic:
-            topic, known = name, snapshot.topics.get(name, ())
-            if checks:
-                if name not in allowed:
-                    allowed[name] = not is_follower and broker.authorizer.authorize(
-                        request.connection, Operation.READ, ResourceType.TOPIC, name
-                    )
-                if not allowed[name]:
-                    known = None
-        if known is None:
-            refused.append((cached, LogReadResult(ErrorCode.TOPIC_AUTHORIZATION_FAILED)))
-        elif number in known:
-            readable.append(cached)
-            entries.append(entry)
-        else:
-            refused.append((cached, LogReadResult(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)))
-    return readable, entries, refused
-
-
 def _client_of(request: Request, asked: Asked) -> ClientMetadata:
     connection, client_id = request.connection, request.header.client_id or ""
     return ClientMetadata(
         asked.rack_id, client_id, connection.client_host, connection.principal, connection.listener_name
     )
-
-
-def params_of(asked: Asked, limit: int, client: ClientMetadata) -> FetchParams:
-    """`limit` bounds the bytes of a consumer's response. Only a replica selector looks at `client`."""
-    version, max_bytes, min_bytes = asked.version, asked.max_bytes, asked.min_bytes
-    is_follower = asked.replica_id >= 0
-    if is_follower:
-        isolation = _LOG_END
-    else:
-        isolation = _TXN_COMMITTED if asked.isolation_level == 1 else _HIGH_WATERMARK
-        if asked.replica_id == FUTURE_REPLICA_ID:
-            isolation = _LOG_END
-        if limit < max_bytes:
-            max_bytes = limit
-    return FetchParams(
-        version, asked.replica_id, asked.replica_epoch, asked.max_wait_ms,
-        min_bytes if min_bytes < max_bytes else max_bytes, max_bytes, isolation,
-        None if is_follower or version < 11 else client,
-    )  # fmt: skip

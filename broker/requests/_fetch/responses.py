@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from odradek.broker.fetching.fetch_contexts import FetchContext
-from odradek.broker.fetching.fetch_session import CachedPartition, Outcome, result_of
+from odradek.broker.fetching._sessions import INVALID_SESSION_ID
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_WITH_ZSTD, convert_answer, to_convert, withhold
+from odradek.broker.replication.results import EpochEndOffset as Divergence
 from odradek.broker.replication.results import LogReadResult
 from odradek.broker.requests._failures import fail_request
-from odradek.broker.requests._fetch.wire import FIRST_ENCODED_VERSION, encode_topics, frame_start
+from odradek.broker.requests._fetch.wire import FIRST_ENCODED_VERSION, Frame, Outcome, encode_topics, frame_start
 from odradek.broker.requests.leader_hints import current_leader, endpoints
 from odradek.broker.requests.registry import Call
 from odradek.log.files.file_range import LogFileRange, MemoryRange
@@ -44,133 +44,125 @@ _FOLLOWER_COPY_BYTES: Final = 1 << 20
 _RESPONSE_BYTES, _PARTITION_BYTES = 40, 50
 _REFUSED_PAUSE_MS: Final = 100
 """A consumer without its records would ask at once, again and again."""
+_NONE: Final = ErrorCode.NONE
+_new: Final = tuple.__new__
 _LEADER_HINT_ERRORS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
-Results = list[tuple[TopicPartition, LogReadResult]]
+Settled = tuple[ErrorCode, int, Sequence[Outcome]]
+"""The top-level error, the session id, and what to send."""
 
 
-class Member(NamedTuple):
-    """One of the requests that share a read."""
+class Session(Protocol):
+    """One of its methods is called for each response."""
 
-    request: Request
-    call: Call[Any] | None
-    """None unless a quota may apply."""
-    context: FetchContext
-    readable: Sequence[CachedPartition]
-    refused: Sequence[Outcome]
+    def settle(self, outcomes: Sequence[Any]) -> Settled: ...
+
+    def give_up(self) -> int: ...
+
+
+class _NoSession:
+    def settle(self, outcomes: Sequence[Outcome]) -> Settled:
+        return _NONE, INVALID_SESSION_ID, outcomes
+
+    def give_up(self) -> int:
+        return INVALID_SESSION_ID
+
+
+NO_SESSION: Final = _NoSession()
+
+Member = tuple[Request, Call[Any] | None, Session]
+"""One of the requests that share a fetch. It has no call unless a quota may apply."""
 
 
 class Responses:
-    """Responds to the `members`, which have one version and ask for the same. `exempt` is a broker of the cluster."""
+    """Responds to the fetches of one reader. `exempt` is a broker of the cluster."""
 
-    __slots__ = (
-        "_broker",
-        "_encoded",
-        "_frames",
-        "_requests",
-        "_sent",
-        "exempt",
-        "members",
-        "replica_id",
-        "version",
-    )
+    __slots__ = ("_broker", "_copy_bytes", "exempt", "is_old", "replica_id", "version")
 
     def __init__(self, broker: BrokerContext, version: int, replica_id: int, exempt: bool) -> None:
         self._broker = broker
         self.version = version
         self.replica_id = replica_id
         self.exempt = exempt
-        self.members: list[Member] = []
-        # The frames that wait to be sent together, what they report, and their common part.
-        self._requests: list[Request] = []
-        self._frames: list[bytes] = []
-        self._sent: Sequence[Outcome] = ()
-        self._encoded: tuple[list[LogReadResult] | None, bytes] = (None, b"")
+        self._copy_bytes = _FOLLOWER_COPY_BYTES if exempt else _CONSUMER_COPY_BYTES
+        self.is_old = version < FIRST_VERSION_WITH_ZSTD and replica_id < 0
 
-    def respond(self, results: Results) -> None:
-        """From any thread. `results` belong to each member's partitions in order; their records are released."""
-        is_old = self.version < FIRST_VERSION_WITH_ZSTD and self.replica_id < 0
-        for member in self.members:
+    def respond(self, members: Sequence[Member], outcomes: list[Any], width: int, frame: Frame | None = None) -> None:
+        """From any thread. The fetch has `width` partitions. What is sent has its own ranges of the records.
+
+        The members are in the same state, so those that get a plain frame get the same one, and together.
+        """
+        requests: list[Request] = []
+        frames: list[bytes] = []
+        body, version = None, self.version
+        for member in members:
+            request, call, session = member
             try:
-                outcomes = member.context.news(member.readable, results)
-                if member.refused:
-                    outcomes = [*member.refused, *outcomes]
-                if not is_old or not self._converts(member, outcomes):
-                    self._respond(member, outcomes)
-            except Exception as error:
-                fail_request(member.request, self._broker, error)
-        self._flush()
-        for _, result in results:
-            if result.size:
-                result.release()
+                own = outcomes.copy() if self.is_old else outcomes
+                if self.is_old and self._converts(member, own, width):
+                    continue
+                if call is not None and self._is_withheld(call, session, own, width):
+                    continue
+                error, session_id, sent = session.settle(own)
+                if error or body is None:
+                    parts = None
+                    if not error and version >= FIRST_ENCODED_VERSION:
+                        parts = encode_topics(
+                            version, sent, min(self._copy_bytes, MAX_COPIES_BYTES // len(members)), frame
+                        )
+                    if parts is None:
+                        self._send_message(call or plain_call(request, self._broker), error, session_id, sent)
+                        continue
+                    if len(parts) > 1:
+                        self._send_ranges(request, session_id, sent, frame, parts)
+                        continue
+                    body, reported = parts[0], sent
+                frames.append(frame_start(version, len(body), request.header.correlation_id, session_id) + body)
+                requests.append(request)
+            except Exception as failure:
+                fail_request(request, self._broker, failure)
+        if requests:
+            self._send_frames(requests, frames, reported, frame)
 
-    def _respond(self, member: Member, outcomes: list[Outcome]) -> None:
-        if member.call is not None and self._is_withheld(member.call, member, outcomes):
-            return
-        error, session_id, sent = member.context.settle(outcomes)
-        if error or not self._send_encoded(member.request, session_id, sent):
-            self._send_message(member.call or plain_call(member.request, self._broker), error, session_id, sent)
+    def _send_frames(
+        self, requests: list[Request], frames: list[bytes], sent: Sequence[Outcome], frame: Frame | None
+    ) -> None:
+        try:
+            self._count(sent, len(requests))
+        except Exception as error:
+            for request in requests:
+                fail_request(request, self._broker, error)
+        else:
+            requests[0].responder.respond_group(requests, frames, _codes(sent, frame))
 
-    def _is_withheld(self, call: Call[Any], member: Member, outcomes: list[Outcome]) -> bool:
+    def _is_withheld(self, call: Call[Any], session: Session, outcomes: list[Outcome], width: int) -> bool:
         """Whether a consumer got an empty response because of its quota. Partitions that its session leaves out count
         too. What brokers fetch has other quotas, and a client that only claims to be one is a consumer."""
         if self.exempt:
             call.exempt()
             return False
-        size = sum(result.size for _, result in outcomes) + _PARTITION_BYTES * (
-            len(member.readable) + len(member.refused)
-        )
-        if not call.withholds(_RESPONSE_BYTES + size):
+        if not call.withholds(_RESPONSE_BYTES + sum(result.size for _, result in outcomes) + _PARTITION_BYTES * width):
             return False
-        call.respond(FetchResponse(session_id=member.context.throttled()))
+        call.respond(FetchResponse(session_id=session.give_up()))
         return True
 
-    def _send_encoded(self, request: Request, session_id: int, sent: Sequence[Outcome]) -> bool:
-        """False, having sent nothing, for a response that needs the protocol codec."""
-        correlation_id = request.header.correlation_id
-        results = [result for _, result in sent]
-        if results != self._encoded[0]:
-            limit = _FOLLOWER_COPY_BYTES if self.exempt else _CONSUMER_COPY_BYTES
-            limit = min(limit, MAX_COPIES_BYTES // len(self.members))
-            parts = encode_topics(self.version, sent, limit) if self.version >= FIRST_ENCODED_VERSION else None
-            if parts is None:
-                return False
-            if len(parts) > 1:
-                parts[0] = frame_start(self.version, sum(map(len, parts)), correlation_id, session_id) + parts[0]
-                self._count(sent, 1)
-                request.dequeued_ns = request.dequeued_ns or request.received_ns
-                request.response_ready_ns, request.error_codes = request.responder.now_ns(), (0,) * (1 + len(sent))
-                request.responder.respond(request, SEND, parts)
-                return True
-            if self._requests:
-                self._flush()
-            self._sent, self._encoded = sent, (results, parts[0])
-        topics = self._encoded[1]
-        self._frames.append(frame_start(self.version, len(topics), correlation_id, session_id) + topics)
-        self._requests.append(request)
-        return True
-
-    def _flush(self) -> None:
-        requests, frames, sent = self._requests, self._frames, self._sent
-        if requests:
-            # A completed fetch stays in the purgatory's lists for a while, and must not keep its records.
-            self._requests, self._frames, self._sent, self._encoded = [], [], (), (None, b"")
-            try:
-                self._count(sent, len(requests))
-            except Exception as error:
-                for request in requests:
-                    fail_request(request, self._broker, error)
-                return
-            requests[0].responder.respond_group(requests, frames, (0,) * (1 + len(sent)))
+    def _send_ranges(
+        self, request: Request, session_id: int, sent: Sequence[Outcome], frame: Frame | None, parts: list[Any]
+    ) -> None:
+        parts[0] = frame_start(self.version, sum(map(len, parts)), request.header.correlation_id, session_id) + parts[0]
+        self._count(sent, 1)
+        request.dequeued_ns = request.dequeued_ns or request.received_ns
+        request.response_ready_ns, request.error_codes = request.responder.now_ns(), _codes(sent, frame)
+        request.responder.respond(request, SEND, parts)
 
     def _count(self, sent: Sequence[Outcome], times: int) -> None:
         manager = self._broker.replica_manager
-        sizes = [(cached.entry[0], result.size) for cached, result in sent if result.size and cached.entry]
-        if self.replica_id >= 0:
-            manager.traffic.sent_together(self.replica_id, sizes)
-        else:
+        sizes = [(_new(TopicPartition, named.key[::2]), result.size) for named, result in sent if result.size]
+        if self.replica_id < 0:
             for tp, size in sizes:
                 manager.metrics.sent(tp[0], size * times)
+        elif sizes:
+            manager.traffic.sent_together(self.replica_id, sizes)
 
     def _send_message(
         self, call: Call[Any], error: ErrorCode, session_id: int, sent: Sequence[Outcome], pause_ms: int = 0
@@ -199,9 +191,9 @@ class Responses:
 
     # -- consumers of old versions -------------------------------------------------------------------------------
 
-    def _converts(self, member: Member, outcomes: list[Outcome]) -> bool:
+    def _converts(self, member: Member, outcomes: list[Outcome], width: int) -> bool:
         """Replace what the consumer cannot have by errors. True if the response follows a conversion of records."""
-        request, manager = member.request, self._broker.replica_manager
+        (request, quota_call, session), manager = member, self._broker.replica_manager
         answers: dict[int, PartitionData] = {}
         unconverted = []
         for index, (cached, result) in enumerate(outcomes):
@@ -220,18 +212,19 @@ class Responses:
         if not unconverted:
             _release(answers)
             return False
-        call = member.call or plain_call(request, self._broker)
+        call = quota_call or plain_call(request, self._broker)
 
         def respond(pause_ms: int = 0) -> None:
             for index, answer in answers.items():
                 outcomes[index] = outcomes[index][0], result_of(answer)
-            if not call.has_quotas or not self._is_withheld(call, member, outcomes):
-                self._send_message(call, *member.context.settle(outcomes), pause_ms)
+            if not call.has_quotas or not self._is_withheld(call, session, outcomes, width):
+                self._send_message(call, *session.settle(outcomes), pause_ms)
             _release(answers)
 
         def give_up(_: Exception | None = None) -> None:
             _release(answers)
             if not call.answered:
+                session.give_up()
                 call.close_connection()
 
         def job(convert: Convert) -> None:
@@ -247,6 +240,30 @@ class Responses:
                 withhold(each)
             respond(_REFUSED_PAUSE_MS)
         return True
+
+
+def _codes(sent: Sequence[Outcome], frame: Frame | None) -> tuple[int, ...]:
+    """The error codes of an encoded response, for the metrics."""
+    return (0,) * (1 + len(sent if frame is None else frame.pieces))
+
+
+def result_of(answer: PartitionData) -> LogReadResult:
+    """The result that a response's partition reports. Its records may be bytes, which need no release."""
+    diverging = answer.diverging_epoch
+    result = LogReadResult(
+        ErrorCode.of(answer.error_code), None, None, answer.high_watermark, answer.last_stable_offset,
+        answer.log_start_offset, -1, answer.aborted_transactions,
+        Divergence(diverging.epoch, diverging.end_offset) if diverging.epoch >= 0 else None,
+        answer.preferred_read_replica,
+    )  # fmt: skip
+    if answer.records is not None:
+        result.records, result.size = answer.records, len_of(answer.records)
+    return result
+
+
+def len_of(records: object) -> int:
+    size = getattr(records, "size", None)
+    return size if isinstance(size, int) else len(records)  # type: ignore[arg-type]
 
 
 def plain_call(request: Request, broker: BrokerContext) -> Call[Any]:

@@ -8,14 +8,15 @@ and a packet.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import groupby
+from operator import attrgetter
 from struct import Struct
 from struct import error as struct_error
-from typing import Any, Final
+from typing import Any, Final, NamedTuple, Protocol
 
 from odradek.broker.fetching import _rows
-from odradek.broker.fetching.fetch_session import FINAL_EPOCH, Outcome, PartitionKey, Wanted
-from odradek.broker.replication.results import LogReadResult
-from odradek.network.protocol._file_range import release_parts
+from odradek.broker.fetching._sessions import FINAL_EPOCH, PartitionKey
+from odradek.broker.replication.results import FetchEntry, LogReadResult
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.fetch import FetchRequest
 from odradek.network.protocol.primitives import decode_numbers, decode_unsigned_varint, encode_unsigned_varint
@@ -37,6 +38,7 @@ MAX_COPIED_BYTES: Final = 64 << 10
 """A partition's records up to this size are copied; more are sent from the file."""
 
 _FLEXIBLE: Final = 12
+_SHORT_LENGTHS: Final = [bytes([length + 1]) for length in range(0x7F)]
 _PACK_INT16: Final = Struct(">h").pack
 _PACK_INT32: Final = Struct(">i").pack
 _INT64: Final = Struct(">q").pack
@@ -50,6 +52,29 @@ _LONGER_HEAD: Final = Struct(">ixxqqqBiBB").pack
 _START_4: Final = Struct(">ii4x").pack
 _START_7: Final = Struct(">ii6xi").pack
 _START_12: Final = Struct(">ii7xi").pack
+
+
+class Named(Protocol):
+    """A partition of a response. `entry` is None for one that was not read."""
+
+    @property
+    def key(self) -> PartitionKey: ...
+
+    @property
+    def entry(self) -> FetchEntry | None: ...
+
+
+Outcome = tuple[Named, LogReadResult]
+
+
+class Frame(NamedTuple):
+    """A response that has more partitions than its outcomes, encoded already."""
+
+    runs: list[tuple[Any, int]]
+    """Each topic, with its `name` and `id`, and how many of the `pieces` belong to it."""
+    pieces: list[Any]
+    places: Mapping[Any, int]
+    """Which piece each outcome replaces."""
 
 
 class Asked:
@@ -67,7 +92,6 @@ class Asked:
         "replica_id",
         "topics",
         "version",
-        "wanted",
     )
     version: int
     replica_id: int
@@ -78,11 +102,15 @@ class Asked:
     isolation_level: int
     rack_id: str
     topics: list[_rows.Rows]
-    wanted: list[Wanted] | None
-    """The first request that needs `topics` decoded leaves the result here."""
     forgotten: list[PartitionKey]
     count: int
     """The partitions in `topics` and `forgotten`."""
+
+
+settings_of: Final = attrgetter(
+    "version", "replica_id", "replica_epoch", "max_wait_ms", "min_bytes", "max_bytes", "isolation_level"
+)
+"""What holds for all partitions of an `Asked`."""
 
 
 Parsed = tuple[Asked, int, int]
@@ -97,7 +125,7 @@ def of_message(message: FetchRequest, version: int, topic_names: Mapping[bytes, 
     asked.replica_id, asked.replica_epoch = message.replica_id, -1
     if version >= 15:
         asked.replica_id, asked.replica_epoch = message.replica_state.replica_id, message.replica_state.replica_epoch
-    asked.topics, asked.wanted = [], None
+    asked.topics = []
     for topic in message.topics:
         topic_id = topic.topic_id if version >= 13 else ZERO_UUID
         name = topic_names.get(topic_id) if version >= 13 else topic.topic
@@ -141,7 +169,7 @@ def _parse_flexible(frame: bytes, at: int, version: int, topic_names: Mapping[by
             epoch,
         ) = _START(frame, at)  # fmt: skip
         at += 25
-    asked.topics, asked.wanted, asked.count = [], None, 0
+    asked.topics, asked.count = [], 0
     forgotten = asked.forgotten = []
     name: str | None
     for is_wanted in (True, False):
@@ -183,7 +211,7 @@ def _parse_11(frame: bytes, at: int) -> Parsed | None:
         _START(frame, at)
     )
     at += 25
-    asked.topics, asked.wanted, asked.count = [], None, 0
+    asked.topics, asked.count = [], 0
     forgotten = asked.forgotten = []
     for is_wanted in (True, False):
         (topics,) = _INT32(frame, at)
@@ -231,78 +259,89 @@ def frame_start(version: int, topics_size: int, correlation_id: int, session_id:
     return _START_4(topics_size + 8, correlation_id)
 
 
-def encode_topics(version: int, outcomes: Sequence[Outcome], copy_bytes: int) -> list[Any] | None:
+def encode_topics(
+    version: int, outcomes: Sequence[Outcome], copy_bytes: int, frame: Frame | None = None
+) -> list[Any] | None:
     """The rest of the frame: bytes, with new file ranges between them for what exceeds `copy_bytes` in total.
 
     None if a partition has an error or diverges, which is left to the protocol codec.
     """
-    is_flexible, by = version >= _FLEXIBLE, int(version >= 13)
-    pieces: list[Any] = [b""]
-    ranges: list[int] = []
-    starts: list[tuple[int, int]] = []  # of each topic: the piece for its count, and its first outcome
-    current: Any = None
-    for index, (cached, result) in enumerate(outcomes):
-        if (encoded := result.encoded) and encoded[0] == version and encoded[1] == current:
-            pieces.append(encoded[2])
-            continue
+    is_flexible, by = version >= _FLEXIBLE, version >= 13
+    tags = b"\0" if is_flexible else b""
+    pieces: list[Any] = [] if frame is None else frame.pieces.copy()
+    runs: list[list[Any]] = []
+    has_ranges = False
+    for named, result in outcomes:
         if result.error or result.diverging_epoch is not None:
-            release_parts(pieces)
             return None
-        key, size = cached.key, result.size
-        if key[by] != current:
-            current = key[by]
-            if is_flexible and index:
-                pieces.append(b"\0")
-            pieces += (current if by else _encode_string(current, is_flexible), b"")
-            starts.append((len(pieces) - 1, index))
-        if result.aborted_transactions or version < 11 or (is_flexible and size >= 0x3FFF):
-            pieces.append(_any_head(version, key[2], result))
-        elif not is_flexible:
-            pieces.append(_HEAD_11(
-                key[2], result.high_watermark, result.last_stable_offset, result.log_start_offset,
-                result.preferred_read_replica, size,
-            ))  # fmt: skip
-        elif size < 0x7F:
-            pieces.append(_HEAD(
-                key[2], result.high_watermark, result.last_stable_offset, result.log_start_offset,
-                1, result.preferred_read_replica, size + 1,
-            ))  # fmt: skip
-        else:
-            pieces.append(_LONGER_HEAD(
-                key[2], result.high_watermark, result.last_stable_offset, result.log_start_offset,
-                1, result.preferred_read_replica, (size + 1) & 0x7F | 0x80, (size + 1) >> 7,
-            ))  # fmt: skip
-        if size:
-            records = result.records
+        key, size, records = named.key, result.size, result.records
+        head = _head(version, key[2], result)
+        if size and type(records) is not bytearray:
             is_small = size <= MAX_COPIED_BYTES and size <= copy_bytes
-            if is_small and (data := read_cached(records.fd, records.position, size)) is not None:
-                copy_bytes -= size
-                pieces.append(data)
-            else:
-                ranges.append(len(pieces))
-                pieces.append(records.slice(size))
-        elif result is cached.earlier:
-            result.encoded = version, current, pieces[-1] + b"\0" * is_flexible
-        if is_flexible:
-            pieces.append(b"\0")
-    length, end = _encode_compact_length if is_flexible else _PACK_INT32, len(outcomes)
-    pieces[0] = length(len(starts))
-    for at, first in reversed(starts):
-        pieces[at], end = length(end - first), first
-    if is_flexible:
-        pieces.append(b"\0\0" if starts else b"\0")
-    if not ranges:
-        return [b"".join(pieces)]
+            records = (is_small and read_cached(records.fd, records.position, size)) or records.slice(size)
+        piece: Any
+        if not size:
+            piece = head + tags
+        elif type(records) is bytearray and size <= copy_bytes:
+            piece, copy_bytes = head + records + tags, copy_bytes - size
+        else:
+            piece, has_ranges = (head, records, tags), True
+        if frame is not None:
+            pieces[frame.places[named]] = piece
+            continue
+        pieces.append(piece)
+        if runs and runs[-1][0] == key[by]:
+            runs[-1][1] += 1
+        else:
+            runs.append([key[by], 1])
+    for topic, count in () if frame is None else frame.runs:
+        name = topic.id if by else topic.name
+        if runs and runs[-1][0] == name:
+            runs[-1][1] += count
+        elif count:
+            runs.append([name, count])
+    length = _encode_compact_length if is_flexible else _PACK_INT32
+    parts, at = [length(len(runs))], 0
+    for name, count in runs:
+        parts += name if by else _encode_string(name, is_flexible), length(count), *pieces[at : at + count], tags
+        at += count
+    parts.append(tags)
+    return _joined_around_ranges(parts) if has_ranges else [b"".join(parts)]
+
+
+def _joined_around_ranges(pieces: list[Any]) -> list[Any]:
     parts: list[Any] = []
-    begin = 0
-    for at in ranges:
-        parts += (b"".join(pieces[begin:at]), pieces[at])
-        begin = at + 1
-    return [*parts, b"".join(pieces[begin:])] if begin < len(pieces) else parts
+    between: list[bytes] = []
+    for kind, alike in groupby(pieces, type):
+        if kind is not tuple:
+            between += alike
+            continue
+        for head, records, tags in alike:
+            parts += b"".join([*between, head]), records
+            between = [tags]
+    return [*parts, last] if (last := b"".join(between)) else parts
+
+
+def encode_empty(version: int, number: int, result: LogReadResult) -> bytes:
+    """A piece of a `Frame`: the part of a partition without records."""
+    return _head(version, number, result) + b"\0" if version >= _FLEXIBLE else _head(version, number, result)
+
+
+def _head(version: int, number: int, result: LogReadResult) -> bytes:
+    """What precedes a partition's records."""
+    size = result.size
+    if result.aborted_transactions or version < 11 or (version >= _FLEXIBLE and size >= 0x3FFF):
+        return _any_head(version, number, result)
+    mark, stable, start = result.high_watermark, result.last_stable_offset, result.log_start_offset
+    if version < _FLEXIBLE:
+        return _HEAD_11(number, mark, stable, start, result.preferred_read_replica, size)
+    size += 1
+    if size < 0x80:
+        return _HEAD(number, mark, stable, start, 1, result.preferred_read_replica, size)
+    return _LONGER_HEAD(number, mark, stable, start, 1, result.preferred_read_replica, size & 0x7F | 0x80, size >> 7)
 
 
 def _any_head(version: int, number: int, result: LogReadResult) -> bytes:
-    """What precedes a partition's records."""
     is_flexible, aborted = version >= _FLEXIBLE, result.aborted_transactions or ()
     length, tags = (_encode_compact_length, b"\0") if is_flexible else (_PACK_INT32, b"")
     head = [_OFFSETS(number, result.high_watermark, result.last_stable_offset)]
@@ -317,7 +356,7 @@ def _any_head(version: int, number: int, result: LogReadResult) -> bytes:
 
 
 def _encode_compact_length(length: int) -> bytes:
-    return encode_unsigned_varint(length + 1)
+    return _SHORT_LENGTHS[length] if length < 0x7F else encode_unsigned_varint(length + 1)
 
 
 def _encode_string(text: str, is_flexible: bool) -> bytes:

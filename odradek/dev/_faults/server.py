@@ -116,6 +116,8 @@ class DevServer(BrokerServer):
         """Answer the fetches that wait for records, so that their clients send new ones, which the gate sees."""
         delayed = self.context.replica_manager.delayed
         purgatory = delayed.fetch if api == "Fetch" else delayed.share_fetch
+        for fetch in list(delayed.fetch.waiting) if api == "Fetch" else ():
+            fetch.force_complete()
         for lists in () if purgatory is None else purgatory.watch_lists:
             watched: Any
             for watched in list(lists.values()):

@@ -24,6 +24,7 @@ from odradek.broker.groups.records import loader
 from odradek.broker.groups.records.writer import GroupWriter
 from odradek.broker.replication import become_leader_or_follower
 from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.waiting._reader import Subscription
 from odradek.broker.requests._offset_commit.decisions import Decision
 from odradek.broker.transactions import state_manager
 from odradek.broker.transactions.coordinator import TransactionCoordinator
@@ -273,6 +274,11 @@ def the_oldest_commit_wins(patch: Patch) -> None:
         self.committed.update(older)
 
     patch.setattr(GroupOffsets, "all_appended", all_appended)
+
+
+@mutation(Invariant.SUBSCRIPTIONS, THREE_BROKERS)
+def followers_are_not_told_of_a_high_watermark(patch: Patch) -> None:
+    patch.setattr(Subscription, "note", lambda _: None)
 
 
 @mutation(Invariant.KEPT_DECISIONS)

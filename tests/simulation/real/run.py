@@ -37,6 +37,7 @@ from tests.simulation.real.members import Member, Offsets
 from tests.simulation.real.producers import LastStableOffset, Producer, Transactions, WideProducer
 from tests.simulation.real.readers import LastReader, Reader
 from tests.simulation.real.replay import Replays
+from tests.simulation.real.subscriptions import Subscriptions
 from tests.simulation.real.tables import TABLE, LastTableReader, TableHistory, TableReader, TableWriter, compare_tables
 from tests.simulation.real.trimming import TRIMMED, Trimmer
 from tests.simulation.real.watchdog import watched
@@ -160,6 +161,7 @@ class Run:
         cluster.runtime.watchers.append(self.znodes.check)
         cluster.runtime.watchers.append(Absences(cluster, self.znodes, self.history).check)
         cluster.runtime.watchers.append(KeptDecisions(cluster, self.history).check)
+        cluster.runtime.watchers.append(Subscriptions(cluster, self.history).check)
         cluster.net.taps.append(KnownTopics(cluster, self.znodes, self.history))
         self.replays = Replays(cluster, self.history, CHURN_REPLAY_MS if self.plan.has_churn else REPLAY_MS)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config

@@ -8,7 +8,7 @@ import pytest
 from odradek.broker.api import list_offsets
 from odradek.broker.replication._leader import cold_reads, fetch_reads
 from odradek.broker.replication._replica.remote_tier import StoreNeededError
-from odradek.broker.replication.replica_manager import ReplicaManager
+from odradek.broker.replication.waiting._reader import Reader
 from odradek.broker.requests._fetch.responses import Responses
 from odradek.log.files import _read_errors
 from odradek.network.protocol.errors import ErrorCode
@@ -71,9 +71,7 @@ def test_a_read_of_old_records_that_breaks_a_rule_is_found(tmp_path, rule, fault
             site.ask(1, wire.fetch_request(TP.topic, 1), 11)
 
 
-@pytest.mark.parametrize(
-    ("owner", "name"), [(fetch_reads, "read_entries"), (ReplicaManager, "_respond_or_wait"), (Responses, "respond")]
-)
+@pytest.mark.parametrize(("owner", "name"), [(fetch_reads, "read_entries"), (Reader, "_go_on"), (Responses, "respond")])
 def test_a_fetch_that_raises_on_a_reader_thread_gets_an_error_and_keeps_no_file(tmp_path, owner, name):
     with hanging_site(tmp_path) as (site, _):
         site.cluster.runtime.run_for(2_500)
@@ -82,13 +80,14 @@ def test_a_fetch_that_raises_on_a_reader_thread_gets_an_error_and_keeps_no_file(
         def fail_once(*arguments):
             if failed or "reader" not in site.cluster.runtime.current.name:
                 return function(*arguments)
-            failed.append(arguments[-1])
+            results = [] if owner is fetch_reads else arguments[-1 if owner is Reader else 2]
+            failed.append([result for _, result in results])
             raise RuntimeError
 
         site.patch(owner, name, fail_once)
         response = site.ask(1, wire.fetch_request(TP.topic, 1), 11)
         assert response.responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
-        assert owner is fetch_reads or [result.records for _, result in failed[0]] == [None]
+        assert owner is fetch_reads or [result.records for result in failed[0]] == [None]
 
 
 def test_a_search_by_time_that_raises_on_a_reader_thread_gets_an_error(tmp_path):

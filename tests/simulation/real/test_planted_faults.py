@@ -22,6 +22,7 @@ SEEDS = 40
 FOUND_SOON = (
     "a_flush_syncs_nothing",
     "a_window_outlasts_its_segment",
+    "followers_are_not_told_of_a_high_watermark",
     "duplicates_are_appended_again",
     "a_repeated_batch_is_taken_for_a_gap",
     "undecided_transactions_are_shown",

@@ -11,12 +11,11 @@ from weakref import WeakSet
 
 import pytest
 
-from odradek.broker.api.fetch import handle
+from odradek.broker.fetching._sessions import PartitionKey
 from odradek.broker.fetching.conversion_queue import Failed, Job, run_at_once
-from odradek.broker.fetching.fetch_contexts import SessionlessContext
-from odradek.broker.replication.results import LogReadResult
+from odradek.broker.replication.results import FetchPartitionData, LogReadResult
+from odradek.broker.requests._fetch.responses import NO_SESSION, Responses
 from odradek.broker.requests.quota_call import QuotaCall
-from odradek.broker.requests.registry import Call
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.partition.down_conversion import convert_here
 from odradek.log.records.old_formats import encode_message, iter_entries
@@ -51,16 +50,9 @@ class Fetched:
         self.has_quotas = False
         self.too_old: list[str] = []
         self.now_ns = lambda: 1
-        results = [(TopicPartition("t", n), LogReadResult(records=each)) for n, each in enumerate(self.ranges)]
         self.broker: Any = SimpleNamespace(
-            authorizer=SimpleNamespace(allows_everything=True),
-            metadata_cache=SimpleNamespace(snapshot=SimpleNamespace(topics={"t": {0, 1}}, topic_names={})),
-            fetch_manager=SimpleNamespace(context=lambda *arguments: SessionlessContext(arguments[4])),
-            fetch_max_bytes=1 << 20,
             replica_manager=SimpleNamespace(
                 partitions=SimpleNamespace(get=lambda tp: SimpleNamespace(log=self.log)),
-                fetch_messages=lambda params, entries, respond, *_: respond(results),
-                selects_replicas=False,
                 metrics=SimpleNamespace(sent=lambda *_: None, fetch_converted=lambda *_: None),
                 clock=ManualClock(),
             ),
@@ -83,7 +75,20 @@ class Fetched:
         message = FetchRequest(replica_id=-1, topics=[FetchTopic(topic="t", partitions=partitions)])
         header = RequestHeader(ApiKey.FETCH, version, 1)
         raw = Request(header, API[ApiKey.FETCH], memoryview(b""), 0, ConnectionInfo("id"), self, None, 1)
-        handle((QuotaCall if self.has_quotas else Call)(raw, message, self.broker))
+        call, data = (
+            QuotaCall(raw, message, self.broker) if self.has_quotas else None,
+            FetchPartitionData(b"", 0, 0, 0, 0),
+        )
+        outcomes = [
+            (
+                SimpleNamespace(key=PartitionKey("t", b"", n), entry=(TopicPartition("t", n), data)),
+                LogReadResult(records=each),
+            )
+            for n, each in enumerate(self.ranges)
+        ]
+        Responses(self.broker, version, -1, False).respond([(raw, call, NO_SESSION)], outcomes, len(outcomes))
+        for _, result in outcomes:
+            result.release()
         return self
 
     @property

@@ -1,8 +1,7 @@
-"""A reader that has everything is answered by comparisons, and nothing shows that it was."""
+"""The wait of a reader that has everything, through the released functions."""
 
 from __future__ import annotations
 
-import random
 from pathlib import Path
 from typing import Any
 
@@ -10,10 +9,9 @@ import pytest
 
 from odradek.broker.fetching.fetch_contexts import FetchManager
 from odradek.broker.fetching.fetch_session import FetchSessionCache, PartitionKey
-from odradek.broker.replication import replica_manager
-from odradek.broker.replication._leader import partition_reads
-from odradek.broker.replication._leader.idle_reads import idle_read
-from odradek.broker.replication.results import ClientMetadata, FetchParams, FetchPartitionData, LogReadResult
+from odradek.broker.replication.idle_reads import idle_read
+from odradek.broker.replication.results import FetchParams, FetchPartitionData, LogReadResult
+from odradek.broker.replication.waiting import _reader
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
@@ -22,7 +20,6 @@ from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.metrics import NULL_METRICS
-from tests import sized
 from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker
 from tests.unit.log.harness import batch
 
@@ -53,45 +50,6 @@ def append(broker: LeadingBroker) -> None:
     broker.manager.append_records(30_000, -1, entries, AppendOrigin.CLIENT, broker.answers.append)
 
 
-@pytest.mark.parametrize("seed", sized.seeds(5))
-def test_an_earlier_result_is_used_again_only_while_a_read_gives_the_same(tmp_path: Path, seed: int) -> None:
-    chance, broker = random.Random(seed), LeadingBroker(tmp_path)
-    broker.lead([1, 2])
-    log, epoch, reused = broker.partition.log, 1, 0
-    assert log is not None
-    readers = [
-        params(),
-        FetchParams(10, -1, -1, 0, 1, 1 << 20, FetchIsolation.HIGH_WATERMARK),
-        FetchParams(17, -1, -1, 0, 1, 1 << 20, FetchIsolation.HIGH_WATERMARK, ClientMetadata("", "", "", "", "")),
-        FetchParams(17, -1, -1, 0, 1, 1 << 20, FetchIsolation.TXN_COMMITTED, ClientMetadata("", "", "", "", "")),
-    ]
-    reader, asked, earlier = readers[0], wanted(0), None
-    for _ in range(600):
-        event, is_leader = chance.random(), broker.partition.is_leader
-        if event < 0.08 and is_leader:
-            append(broker)
-        elif event < 0.16 and is_leader:
-            broker.fetch(log.log_end_offset)
-        elif event < 0.2 and is_leader:
-            partition_reads.delete_records(broker.partition, -1)
-        elif 0.2 <= event < 0.26:
-            epoch += 1
-            broker.obey(chance.choice([1, 1, 1, 2]), [1, 2], epoch)
-        elif 0.26 <= event < 0.33:
-            reader = chance.choice(readers)
-        elif 0.33 <= event < 0.6:
-            asked = wanted(
-                chance.choice([log.read_limit(reader.isolation).message_offset] * 8 + [0, log.log_end_offset + 1]),
-                chance.choice([epoch, -1] * 4 + [epoch - 1, epoch + 1]),
-                chance.choice([log.latest_epoch or -1, -1] * 4 + [1]),
-            )
-        results = broker.manager.read_from_log(reader, [(TP, asked)], False, 0, [earlier])
-        reused += results[0][1] is earlier
-        earlier = results[0][1]
-        assert told(results) == told(broker.manager.read_from_log(reader, [(TP, asked)], False))
-    assert reused > 100
-
-
 def test_an_idle_read_is_that_of_a_follower_whose_position_is_known(tmp_path: Path) -> None:
     broker = LeadingBroker(tmp_path)
     broker.lead([1, 2])
@@ -111,7 +69,7 @@ def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
     broker = LeadingBroker(tmp_path)
     broker.lead([1, 2])
     broker.manager.fetch_messages(params(), [(TP, wanted(0))], lambda results: None)
-    read = replica_manager.read_entries
+    read = _reader.read_entries
 
     def read_then_append(*given: Any) -> Results:
         results = read(*given)
@@ -119,7 +77,7 @@ def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
         broker.append()
         return results
 
-    monkeypatch.setattr(replica_manager, "read_entries", read_then_append)
+    monkeypatch.setattr(_reader, "read_entries", read_then_append)
     answers: list[Results] = []
     broker.manager.fetch_messages(params(500), [(TP, wanted(0))], answers.append)
     ((_, result),) = answers[0]

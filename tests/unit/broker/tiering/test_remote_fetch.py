@@ -8,7 +8,7 @@ import pytest
 from odradek.broker._tiering.chunk_cache import CachedChunk
 from odradek.broker._tiering.settings import Quota
 from odradek.broker.replication.results import ClientMetadata
-from odradek.broker.replication.waiting._delayed_remote_fetch import MAX_DOWNLOADS
+from odradek.broker.replication.waiting._downloads import MAX_DOWNLOADS
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in, below
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.retention import delete_uploaded_segments

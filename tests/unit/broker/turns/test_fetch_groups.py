@@ -8,6 +8,7 @@ from odradek.broker.fetching.fetch_contexts import SessionlessContext
 from odradek.broker.fetching.fetch_session import PartitionKey
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication.results import FetchPartitionData
+from odradek.broker.requests._fetch.sessions import SessionReader
 from odradek.broker.turns import fetch as fetch_groups
 from odradek.broker.turns.calls import call_of
 from odradek.log.records.validation import AppendOrigin
@@ -122,22 +123,19 @@ def test_a_quota_withholds_only_the_records_of_its_client(broker, topic, queued)
     assert not queued
 
 
-@pytest.mark.parametrize("step", ["cached", "news", "settle"])
+@pytest.mark.parametrize("step", ["state", "settle"])
 def test_an_exception_fails_only_its_request(broker, topic, monkeypatch, step):
     write(broker, topic, 0)
-    sessions, contexts = broker.context.fetch_manager, []
-    context = sessions.context
+    calls, real = [], getattr(SessionReader, step)
 
     def second_is_broken(*arguments):
-        contexts.append(context(*arguments))
-        if len(contexts) == 2:
-            setattr(contexts[-1], step, None)
-        return contexts[-1]
+        calls.append(arguments)
+        return real(*arguments) if len(calls) != 2 else 1 // 0
 
-    monkeypatch.setattr(sessions, "context", second_is_broken)
+    monkeypatch.setattr(SessionReader, step, second_is_broken)
     clients = [broker.client() for _ in range(3)]
     for client in clients:
-        fetch(client, topic, {0: 0})
+        fetch(client, topic, {0: 0}, (0, 0))
     broker.turn(*clients)
     responses = [client.response() for client in clients]
     assert [(each.error_code, counts(each)) for each in responses] == [
@@ -170,11 +168,12 @@ def test_only_expensive_requests_go_to_the_handler_pool(broker, topic, queued, m
     session, _, _ = (client.response().session_id for client in clients[:3])
     assert [request.link for request in queued] == [clients[0].end, clients[1].end]
     queued.clear()
+    write(broker, topic, *range(6))
     fetch(clients[0], topic, {}, (session, 1))
     for client in clients[1:]:
         fetch(client, topic, from_start(5))
     broker.turn(*clients)
-    assert [len(counts(client.response())) for client in clients] == [0, 5, 5, 5]
+    assert [len(counts(client.response())) for client in clients] == [6, 5, 5, 5]
     assert [request.link for request in queued] == [clients[0].end, clients[3].end]
 
 

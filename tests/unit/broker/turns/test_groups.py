@@ -5,6 +5,7 @@ import os
 
 import pytest
 
+from odradek.broker.replication._leader import partition_reads
 from odradek.broker.security.acls import (
     ALLOW,
     LITERAL,
@@ -280,9 +281,8 @@ def test_fetches_woken_by_one_append_share_the_read_and_keep_their_sessions(brok
     broker.turn(*clients)
     assert clients[0].response().error_code == ErrorCode.INVALID_FETCH_SESSION_EPOCH
     assert not any(client.has_response for client in clients)
-    manager, reads = broker.context.replica_manager, []
-    read = manager.read_from_log
-    monkeypatch.setattr(manager, "read_from_log", lambda *a, **k: (reads.append(a), read(*a, **k))[1])
+    reads, read = [], partition_reads.read_records
+    monkeypatch.setattr(partition_reads, "read_records", lambda *a: (reads.append(a), read(*a))[1])
     produce(producer, topic, value=bytes(size))
     for _ in range(2):  # a large request takes two reads
         broker.turn(producer)

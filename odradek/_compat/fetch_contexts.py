@@ -1,4 +1,7 @@
-"""How a fetch request relates to sessions (KIP-227): what it reads, and what of that its answer tells."""
+"""How a fetch request relates to sessions (KIP-227): what it reads, and what of that its answer tells.
+
+The broker does not use this module any more; it remains for programs that import it.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from copy import copy
 from itertools import starmap
 from types import MappingProxyType
 
-from odradek.broker.fetching.fetch_session import (
+from odradek._compat.fetch_session import (
     FINAL_EPOCH,
     INITIAL_EPOCH,
     INVALID_SESSION_ID,
@@ -20,7 +23,7 @@ from odradek.broker.fetching.fetch_session import (
     next_epoch,
     result_of,
 )
-from odradek.broker.fetching.standby import Standby, Watch
+from odradek._compat.standby import Standby, Watch
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchEntry, LogReadResult
 from odradek.log.topic_partition import TopicPartition

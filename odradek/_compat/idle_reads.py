@@ -1,6 +1,6 @@
 """The read that brings nothing: a follower in the ISR that has everything asks for more.
 
-Such a partition may rest (`broker/fetching/standby.py`), because reading it would only note the time.
+The broker does not use this module any more; it remains for programs that import it.
 """
 
 from __future__ import annotations

@@ -1,20 +1,16 @@
 """Partitions that rest: those in a follower's fetch session of which there is nothing to tell it.
 
-With sessions (KIP-227) neither request nor answer names what has not changed, but a leader would still look at every
-partition with every fetch, and with thousands of them a record with acks=all waits for such looks several times. So a
-partition rests once its follower has everything and was told so, and fetches look only at the others. A rest ends
-under the partition's lock, by whoever changes what a fetch would find: an append, a move of the high watermark, records
-that are deleted, a change of role, epoch or ISR. What changes without that lock (retention raises the log start) is
-found by a sweep.
+A partition rests once its follower has everything and was told so, until the partition announces a change. The broker
+does not use this module any more; it remains for programs that import it.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
-from typing import Generic, Protocol, TypeVar
+from typing import Generic, NamedTuple, Protocol, TypeVar
 
-from odradek.broker.replication._leader.idle_reads import Told, may_rest
+from odradek._compat.idle_reads import Told, may_rest
 from odradek.broker.replication.isr.remote_replica import Rest
 from odradek.broker.replication.partition import Partition
 from odradek.log.topic_partition import TopicPartition
@@ -43,6 +39,18 @@ class Member(Told, Rest, Protocol):
 
 
 M = TypeVar("M", bound=Member)
+
+
+class _Waker(NamedTuple):
+    """Ends the rests of a partition at its next change."""
+
+    partition: Partition
+
+    def mark(self) -> None:
+        self.partition.end_rests()
+
+    def note(self) -> None:
+        self.mark()
 
 
 class Standby(Generic[M]):
@@ -116,6 +124,7 @@ class Standby(Generic[M]):
                     replica.end_rest(partition.topic_partition)
                 replica.rest = cached
                 self.active.pop(cached, None)
+                partition.changes.of_end[_Waker(partition)] = None
         finally:
             partition.lock.release()
 

@@ -1,4 +1,7 @@
-"""A fetch that waits for bytes."""
+"""A fetch that waits for bytes.
+
+The broker does not use this module any more; it remains for programs that import it.
+"""
 
 from __future__ import annotations
 
@@ -8,17 +11,14 @@ from typing import Protocol
 
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers
 from odradek.broker.replication._leader.fetch_reads import PausedFetch
-from odradek.broker.replication._leader.partition_reads import find_divergence
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.metrics import ReplicaMetrics
-from odradek.broker.replication.partition import NO_EPOCH, Partition
+from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
-from odradek.log._directory.admission import GO, REFUSE, Use
-from odradek.log.errors import StorageError
+from odradek.broker.replication.waiting._enough import has_enough
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation
 
 FetchCallback = Callable[[list[tuple[TopicPartition, LogReadResult]]], None]
@@ -88,61 +88,11 @@ class DelayedFetch(DelayedOperation):
         self._earlier = earlier
 
     def try_complete(self) -> bool:
-        accumulated = 0
-        params = self._params
-        if self._ends_when_awaited and self._replicas.awaited.is_awaited(params.replica_id):
+        if self._ends_when_awaited and self._replicas.awaited.is_awaited(self._params.replica_id):
             return self.force_complete()
-        partitions = self._replicas.partitions
-        disks = partitions.availability.disks
-        slots, isolation, only_leader = partitions.slots, params.isolation, params.only_leader
-        places = zip(self._entries, self._positions)  # noqa: B905  (slow with the keyword)
-        for (tp, data), start in places if self._standby is None else chain(places, self._woken(self._standby)):
-            if start is None or start.message_offset < 0:
-                continue
-            if disks.is_blocking and (admission := partitions.availability.admit(Use.READ, tp)) is not GO:
-                if admission is REFUSE:
-                    return self.force_complete()  # the fetch gets an error for the partition
-                continue
-            slot = slots.get(tp)
-            try:
-                # A look without the lock: who changes any of this looks at the operation afterwards.
-                if (
-                    type(slot) is Partition
-                    and (log := slot.log) is not None
-                    and not log.offline
-                    and data.current_leader_epoch in (slot.replica.leader_epoch, NO_EPOCH)
-                    and ((not only_leader and data.last_fetched_epoch < 0) or slot.replica.is_leader)
-                    and log.read_limit(isolation).message_offset == start.message_offset
-                ):
-                    continue
-                partition = self._replicas.partitions.get_or_raise(tp)
-                with partition.lock:
-                    log = partition.local_log(data.current_leader_epoch, require_leader=params.only_leader)
-                    end = log.read_limit(isolation)
-                    diverges = data.last_fetched_epoch >= 0 and find_divergence(log, data) is not None
-            except ApiError as error:
-                if error.code is ErrorCode.UNKNOWN_LEADER_EPOCH:
-                    continue
-                return self.force_complete()
-            except StorageError:  # in the search for the limit's place; the read reports it for this partition alone
-                return self.force_complete()
-            if diverges:
-                return self.force_complete()
-            if end.message_offset == start.message_offset:
-                continue
-            if start.message_offset > end.message_offset:
-                return self.force_complete()  # truncated below the fetch offset: the fetcher has to know
-            throttled = self._replicas.traffic.holds_back(params, tp)
-            if start.segment_base_offset != end.segment_base_offset:
-                if not throttled:
-                    # An older segment can be read to its end at once; a place in files that are there no more (the
-                    # replica has moved to another log directory) has to be looked up again.
-                    return self.force_complete()
-            elif not throttled:
-                accumulated += min(end.relative_position - start.relative_position, data.max_bytes)
-                if accumulated >= params.min_bytes:
-                    break
-        return accumulated >= params.min_bytes and self.force_complete()
+        places = zip(self._entries, self._positions)  # noqa: B905
+        woken = () if self._standby is None else self._woken(self._standby)
+        return has_enough(self._replicas, self._params, chain(places, woken)) and self.force_complete()
 
     def _woken(self, standby: Standby) -> Iterator[tuple[FetchEntry, LogOffsetMetadata]]:
         """What is read in addition, and where the read begins."""
