@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from odradek.log._directory.life_note import boot_id
+from odradek.log._disk import watched, watched_close
 
 _KEPT_BLOCKS, _KEPT_PART = 4_096, 50
 """ext4 keeps this many blocks even from root, but at most this part of all."""
@@ -36,11 +37,11 @@ def sync_file_system(path: str) -> None:
         os.sync()
         return
     with suppress(OSError):
-        fd = os.open(path, os.O_RDONLY)
+        fd = watched(os.open, path, os.O_RDONLY)
         try:
-            syncfs(fd)
+            syncfs(fd)  # not watched: it also waits for the data of other programs
         finally:
-            os.close(fd)
+            watched_close(fd)
 
 
 def may_use_reserved_blocks(path: str) -> bool:
@@ -52,12 +53,12 @@ def may_use_reserved_blocks(path: str) -> bool:
     with suppress(OSError, ValueError):
         if Path("/proc/self/uid_map").read_text().split() != _HOSTS_USERS:
             return False
-        device = os.stat(path).st_dev
+        device = watched(os.stat, path).st_dev
         for line in Path("/proc/self/mountinfo").read_text(errors="replace").splitlines():
             if line.split(" ")[2] == f"{os.major(device)}:{os.minor(device)}":
                 kind, _, options = line.partition(" - ")[2].split(" ", 2)
                 owner = int(found[1]) if (found := re.search(r"(?:^|,)resuid=(\d+)", options)) else 0
-                is_ext = kind in ("ext2", "ext3", "ext4") or (kind == "overlay" and os.statvfs(path).f_files > 0)
+                is_ext = kind.startswith("ext") or (kind == "overlay" and watched(os.statvfs, path).f_files > 0)
                 return is_ext and os.geteuid() == owner
     return False
 

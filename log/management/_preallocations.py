@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from odradek.log._disk import watched
@@ -75,4 +76,4 @@ def _truncate_to_own_size(path: str) -> None:
     """Retention and compaction may go by the time of the last change, so that stays."""
     found = watched(os.stat, path)
     watched(os.truncate, path, found.st_size)
-    os.utime(path, ns=(found.st_atime_ns, found.st_mtime_ns))
+    watched(partial(os.utime, ns=(found.st_atime_ns, found.st_mtime_ns)), path)

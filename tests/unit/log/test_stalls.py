@@ -193,20 +193,21 @@ def test_a_call_is_a_read_by_its_kind_or_its_thread_and_not_by_its_name(watch, n
 @pytest.mark.parametrize(
     ("state", "is_late", "expected"),
     [
-        # Append, read, cold read, follow, background, change, grow.
-        (State(), False, "GO GO GO GO GO GO GO"),
-        (State(is_full=True), False, "GO GO GO GO GO GO REFUSE"),
-        (State(slow_ms=60_000), False, "GO GO GO GO WAIT GO GO"),
-        (State(slow_ms=1_000, hung_reads=1), False, "GO GO WAIT GO WAIT GO GO"),
-        (State(slow_ms=1_000, hung_reads=READERS), False, "GO GO REFUSE GO WAIT GO GO"),
-        (State(is_blocked=True), False, "WAIT WAIT GO GO REFUSE WAIT GO"),
-        (State(is_stalled=True), False, "GO GO GO WAIT REFUSE WAIT GO"),
-        (State(is_blocked=True, is_stalled=True), False, "REFUSE WAIT GO WAIT REFUSE WAIT GO"),
-        (State(late_work=1, late_partitions=1), False, "GO GO GO GO REFUSE WAIT GO"),
-        (State(late_work=1, late_partitions=1), True, "WAIT REFUSE GO GO REFUSE WAIT GO"),
-        (State(late_work=1, late_partitions=MAX_LATE_KEYS), False, "GO GO GO GO REFUSE REFUSE GO"),
-        (State(has_failed=True), False, "GO GO GO REFUSE REFUSE GO GO"),
-        (State(has_failed=True, late_work=1), False, "REFUSE REFUSE GO REFUSE REFUSE WAIT GO"),
+        # Append, read, cold read, follow, background, change, grow, coordinate.
+        (State(), False, "GO GO GO GO GO GO GO GO"),
+        (State(is_full=True), False, "GO GO GO GO GO GO REFUSE GO"),
+        (State(is_full=True, is_exhausted=True), False, "GO GO GO GO GO GO REFUSE REFUSE"),
+        (State(slow_ms=60_000), False, "GO GO GO GO WAIT GO GO GO"),
+        (State(slow_ms=1_000, hung_reads=1), False, "GO GO WAIT GO WAIT GO GO GO"),
+        (State(slow_ms=1_000, hung_reads=READERS), False, "GO GO REFUSE GO WAIT GO GO GO"),
+        (State(is_blocked=True), False, "WAIT WAIT GO GO REFUSE WAIT GO GO"),
+        (State(is_stalled=True), False, "GO GO GO WAIT REFUSE WAIT GO GO"),
+        (State(is_blocked=True, is_stalled=True), False, "REFUSE WAIT GO WAIT REFUSE WAIT GO GO"),
+        (State(late_work=1, late_partitions=1), False, "GO GO GO GO REFUSE WAIT GO GO"),
+        (State(late_work=1, late_partitions=1), True, "WAIT REFUSE GO GO REFUSE WAIT GO GO"),
+        (State(late_work=1, late_partitions=MAX_LATE_KEYS), False, "GO GO GO GO REFUSE REFUSE GO GO"),
+        (State(has_failed=True), False, "GO GO GO REFUSE REFUSE GO GO GO"),
+        (State(has_failed=True, late_work=1), False, "REFUSE REFUSE GO REFUSE REFUSE WAIT GO GO"),
     ],
 )
 def test_what_each_state_admits(state, is_late, expected):
