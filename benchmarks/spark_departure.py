@@ -72,7 +72,7 @@ def _row(delivery: str, before: tuple[float, ...], after: tuple[float, ...]) -> 
         "Later, slowest": max(later),
     }
     cells = {name: f"{each:.2f} s" for name, each in times.items()}
-    return {"Delivery": delivery, **cells, "Slowest / usual": f"{max(later) / usual:.1f}"}
+    return {"Delivery": delivery, **cells, "Usual / slowest": f"{usual / max(later):.1f}"}
 
 
 def main() -> None:

@@ -8,8 +8,8 @@ expressions: cached orders are encoded or decoded into a `noop` sink. A ratio is
 the column expression's.
 
 batches: each micro-batch has 100 new JSON orders on four partitions. The CPU time is that of the JVM and its Python
-processes, which are sampled because Spark does not collect those that it ends. The numbers in parentheses are our time
-divided by the connector's.
+processes, which are sampled because Spark does not collect those that it ends. The numbers in parentheses are the
+connector's time divided by ours.
 
 copy: such micro-batches are copied to another topic, on each number of `--partitions`. The memory is that of all Python
 processes at the end of the stream with default options, with each shared page counted once (PSS).
@@ -272,7 +272,7 @@ class Bench:
     def batches(self, access: Access, job: str, title: str, count: int) -> Row:
         theirs = self.batch_cpu(access, job, CONNECTOR, count)
         ours = {side: self.batch_cpu(access, job, side, count) for side in (DEFAULT, DAEMON, PACKED)}
-        cells = {side: f"{cpu:.2f} s ({cpu / theirs:.1f})" for side, cpu in ours.items()}
+        cells = {side: f"{cpu:.2f} s ({theirs / cpu:.1f})" for side, cpu in ours.items()}
         return {"Job": job, "Connection": title, CONNECTOR: f"{theirs:.2f} s", **cells}
 
     def copy(self, access: Access, count: int) -> Row:
@@ -283,8 +283,8 @@ class Bench:
             "Spark": self._spark.version,
             "Partitions": str(access.partitions),
             CONNECTOR: f"{theirs:.2f} s",
-            DEFAULT: f"{default:.2f} s ({default / theirs:.1f})",
-            PACKED: f"{packed:.2f} s ({packed / theirs:.1f})",
+            DEFAULT: f"{default:.2f} s ({theirs / default:.1f})",
+            PACKED: f"{packed:.2f} s ({theirs / packed:.1f})",
             "Python's memory": f"{memory / 1e6:.0f} MB",
         }
 
@@ -336,6 +336,7 @@ def main() -> None:
     parser.add_argument("--batches", type=int, default=8, help="measured micro-batches of each stream (8)")
     parser.add_argument("--partitions", type=int, nargs="+", default=[3, 50], help="of the copied topics (3 50)")
     parser.add_argument("--only", default="", help="what matches, such as 'writes avro' or 'batches secure'")
+    parser.add_argument("--zip", type=os.path.abspath, help="run Spark's Python from a zip of `odradek spark package`")
     options = parser.parse_args()
     if options.quick:
         options.rows, options.rounds, options.batches, options.partitions = 2_000, 1, 2, [3]
@@ -346,7 +347,9 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as name:
         orders.write_registry(Path(name) / "schemas")
         settings = [f"spark.driver.extraClassPath={jars}", "spark.sql.streaming.pollingDelay=100ms"]
-        spark = session("local[2]", Path(name), settings)
+        settings += [f"spark.submit.pyFiles={options.zip}"] if options.zip else []
+        with contextlib.chdir(name):  # the workers' directory precedes the zip on their path
+            spark = session("local[2]", Path(name), settings)
         try:
             bench = Bench(spark, Path(name))
             before = (*cpu_split(), bench.sampler.ended())
