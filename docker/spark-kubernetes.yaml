@@ -1,4 +1,4 @@
-# A Spark job on Kubernetes; see docs/spark/cluster.md.
+# A Spark job on Kubernetes, in the image of Dockerfile.spark-kubernetes; see docs/spark/cluster.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: spark-driver, namespace: streams}
@@ -76,8 +76,13 @@ spec:
             - --conf=spark.executor.cores=2
             - --conf=spark.executor.memory=1g
             - --conf=spark.executor.memoryOverhead=1g
-            - local:///opt/spark/jobs/clicks.py
-          env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
+            - local:///opt/odradek/odradek-job.py
+            - topic-report
+            - --topics=clicks
+            - --json
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: ODRADEK_BOOTSTRAP_SERVERS, value: "odradek.streams.svc:9092"}
           resources: {requests: {cpu: "1", memory: 2Gi}, limits: {memory: 2Gi}}
           volumeMounts: [{name: job, mountPath: /job}]
       volumes: [{name: job, configMap: {name: clicks-job}}]

@@ -3,7 +3,7 @@
 import gc
 import sys
 
-from odradek.spark_jobs._archives import pin_spark_archives
+from odradek.spark_jobs._archives import pin_archives
 
 _frozen = {"modules": 0}
 
@@ -15,5 +15,5 @@ def freeze_imports() -> None:
     """
     if len(sys.modules) > _frozen["modules"]:
         _frozen["modules"] = len(sys.modules)
-        pin_spark_archives()
+        pin_archives()
         gc.freeze()

@@ -35,6 +35,24 @@ from pyspark.sql.datasource import WriterCommitMessage as WriterCommitMessage  #
 
 HAS_ADMISSION_CONTROL = VERSION >= (4, 2)
 _HAS_ARROW_FUNCTIONS = VERSION >= (4, 1)
+REPEATING_TRIGGER = "odradek.internal.repeating.trigger"
+"""The option by which a checked start tells a source that its query does not end after one batch."""
+
+
+def check_rate_limits(maximum: int | None, minimum: int | None, is_repeating: bool) -> None:
+    """Raise OptionError for a stream's limits that this Spark cannot honour.
+
+    Without admission control, `availableNow` and `once` end a query after one batch, however little it was allowed. So
+    the maximum is taken only where the trigger is known to repeat.
+    """
+    if minimum is not None:
+        require_admission_control("minOffsetsPerTrigger")
+    if maximum is not None and not is_repeating and not HAS_ADMISSION_CONTROL:
+        raise OptionError(
+            f"option maxOffsetsPerTrigger needs Spark 4.2 or newer, and this is {pyspark.__version__}, where it works "
+            "only with the default or a processingTime trigger, after register(spark), and without Spark Connect. Use "
+            'such a trigger (--every for a built-in job), remove the option, upgrade Spark, or use format("kafka")'
+        )
 
 
 def require_admission_control(option: str) -> None:

@@ -19,8 +19,22 @@ from pathlib import Path
 
 PACKAGES = ("_compat", "client", "log", "network", "schemas", "spark_jobs", "timer")
 MODULES = ("_odradek_aliases.py", "pyspark_odradek.py", "pyspark_odradek_segments.py")
+_FUTURE = b"from __future__ import annotations\n"
+# No installer has checked the zip's Python or its libraries.
+_CHECK_PYTHON = b"""
+import sys
+
+if sys.version_info < (3, 11):
+    raise ImportError(
+        "Odradek needs Python 3.11 or newer, and %s is %d.%d. Install a newer one on the driver and every executor, "
+        "and set PYSPARK_PYTHON to its path" % (sys.executable, *sys.version_info[:2])
+    )
+"""
 # The zip precedes an installed Odradek on the driver's path, and must not hide the modules that it lacks.
-_EXTEND_PATH = b'\n__path__ = __import__("pkgutil").extend_path(__path__, __name__)\n'
+_EPILOGUE = b"""
+__path__ = __import__("pkgutil").extend_path(__path__, __name__)
+__import__("importlib").import_module("odradek.spark_jobs._libraries").explain_missing_libraries()
+"""
 # Python imports no extension module from a zip, and executors may run on another platform.
 _LEFT_OUT = (".pyc", ".c", ".so")
 # The same content gives the same zip.
@@ -50,7 +64,8 @@ def build_zip(target: Path) -> int:
     paths = [path for path in paths if path.suffix not in _LEFT_OUT and "__pycache__" not in path.parts]
     paths += [package.parent / name for name in MODULES]
     files = {str(path.relative_to(package.parent)): path.read_bytes() for path in paths}
-    files["odradek/__init__.py"] = (package / "__init__.py").read_bytes() + _EXTEND_PATH
+    first = (package / "__init__.py").read_bytes().replace(b"\r\n", b"\n")
+    files["odradek/__init__.py"] = first.replace(_FUTURE, _FUTURE + _CHECK_PYTHON, 1) + _EPILOGUE
     # Python runs no .pth file from a zip, so `import spark_jobs` itself has to enable the aliases.
     files["spark_jobs/__init__.py"] = files["odradek/spark_jobs/__init__.py"]
     target.parent.mkdir(parents=True, exist_ok=True)

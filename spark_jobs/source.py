@@ -11,12 +11,15 @@ import contextlib
 import functools
 import logging
 import os
+import sys
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from pyspark.sql.types import StructType
 
+from odradek.spark_jobs._archives import archive_among, own_archive
 from odradek.spark_jobs._garbage import freeze_imports
+from odradek.spark_jobs._reading.refused import RefusedStream
 from odradek.spark_jobs._reading.tasks import spark_schema
 from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, register_source, require_pushdown
@@ -60,11 +63,16 @@ class OdradekDataSource(DataSource):
         return OdradekReader(dict(self.options))
 
     def streamReader(self, schema: StructType) -> Any:
-        from odradek.spark_jobs._reading.stream import OdradekStreamReader
+        try:
+            from odradek.spark_jobs._reading.stream import OdradekStreamReader
 
-        freeze_imports()
-        _check_read(self.options, FORMAT)
-        return OdradekStreamReader(dict(self.options))
+            freeze_imports()
+            _check_read(self.options, FORMAT)
+            return OdradekStreamReader(dict(self.options))
+        except Exception as error:
+            if not _is_stream_runner():
+                raise
+            return RefusedStream(error)
 
     def writer(self, schema: StructType, overwrite: bool) -> Any:
         from odradek.spark_jobs._writing.sink import OdradekWriter
@@ -79,6 +87,12 @@ class OdradekDataSource(DataSource):
         _warn_of_ignored(self.options, "W")
         _warn_of_spelling(schema)
         return OdradekStreamWriter(dict(self.options), schema)
+
+
+def _is_stream_runner() -> bool:
+    """Whether this is the process in which Spark plans a stream. Other callers get an error at once."""
+    program = getattr(getattr(sys.modules["__main__"], "__spec__", None), "name", "")
+    return program.endswith(".python_streaming_source_runner")
 
 
 def _warn_of_ignored(options: Iterable[str], where: str) -> None:
@@ -107,34 +121,46 @@ def register(spark: SparkSession, *, pushdown: bool = False) -> None:
     On a local master without a configured interpreter, they then run with the driver's Python.
     ``pushdown`` also turns Spark's filter pushdown on, for the reads that set the option ``odradek.single.query``.
     """
-    from odradek.spark_jobs._pyspark.interpreter import replace_found_source, use_drivers_python
+    from odradek.spark_jobs._pyspark.interpreter import has_default_python, replace_found_source, use_drivers_python
     from odradek.spark_jobs._pyspark.save_mode import append_by_default
-    from odradek.spark_jobs._pyspark.threads import write_from_any_thread
-    from odradek.spark_jobs._pyspark.update_mode import explain_update_mode
+    from odradek.spark_jobs._pyspark.stream_start import check_streams_at_start
+    from odradek.spark_jobs._pyspark.threads import activated, write_from_any_thread
     from odradek.spark_jobs.segments import SegmentsDataSource
 
     use_drivers_python()
     append_by_default(FORMAT)
-    explain_update_mode()
+    check_streams_at_start()
     write_from_any_thread()
-    with _zip_on_python_path(spark):
-        for source in (OdradekDataSource, SegmentsDataSource):
-            if not register_source(spark, source):
-                replace_found_source(spark, source)
+    sources = (OdradekDataSource, SegmentsDataSource)
+    context = vars(spark).get("_sc")
+    if context is None:  # Spark Connect
+        for source in sources:
+            register_source(spark, source)
+    else:
+        archive = own_archive() or archive_among(_py_files(context))
+        with activated(spark), _on_python_path(context, archive):
+            for source in sources:
+                if not register_source(spark, source) and (archive is not None or has_default_python(context)):
+                    replace_found_source(spark, source)
     if pushdown:
         require_pushdown("register(pushdown=True)")
         spark.conf.set(PUSHDOWN, "true")
 
 
+def _py_files(context: Any) -> list[str]:
+    """The driver's copies of the archives that Spark sends to the executors."""
+    from pyspark import SparkFiles
+
+    return [SparkFiles.get(name) for name in context._python_includes]
+
+
 @contextlib.contextmanager
-def _zip_on_python_path(spark: SparkSession) -> Iterator[None]:
-    """If this module comes from a zip, a source that is registered in the block has the zip on its ``PYTHONPATH``.
+def _on_python_path(context: Any, archive: str | None) -> Iterator[None]:
+    """A source that is registered in the block has the zip, if there is one, on its ``PYTHONPATH``.
 
     The process that plans a stream looks for ``--py-files`` in a subdirectory, "streaming_job", that never has them.
     """
-    archive = getattr(__spec__.loader, "archive", None)
-    context = vars(spark).get("_sc")  # Spark Connect has none
-    if archive is None or context is None:
+    if archive is None:
         yield
         return
     before = context.environment

@@ -29,7 +29,10 @@ SPECIAL = {
     "bulk": ({"ODRADEK_TEST_BULK": "1"}, ["-m", "not on_kafka", *_BULK_FILES]),
     "fallback": ({"ODRADEK_NO_EXTENSIONS": "1"}, ["-m", "not on_kafka", "tests/unit/log", "tests/contract"]),
     "macos": ({"PYTHONPATH": str(ROOT / "tests" / "macos")}, ["-m", "portable"]),
-    "spark-versions": ({"ODRADEK_TEST_ALL_SPARKS": "1"}, [*_BY_TEST, "tests/spark/test_releases.py"]),
+    "spark-versions": (
+        {"ODRADEK_TEST_ALL_SPARKS": "1"},
+        ["--dist", "loadgroup", "tests/spark/test_releases.py", "tests/spark/test_limits.py"],
+    ),
     "spark-tables": ({}, [f"tests/spark/{name}.py" for name in _TABLE_FILES]),
     "migration": ({}, ["tests/docker/migration.py"]),
     "first-hour": ({}, ["tests/docker/first_hour.py"]),

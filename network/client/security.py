@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from odradek.network.client._mechanisms import CLIENT_HANDLER, LOGIN_MODULES, client_mechanism
+from odradek.network.client._jaas_file import DEFAULT_MECHANISM, JAAS_CONFIG, login_of_file
+from odradek.network.client._mechanisms import CLIENT_HANDLER, client_mechanism
 from odradek.network.client.connection import Secured
 from odradek.network.oauth.keys import KEYS as OAUTH_KEYS
 from odradek.network.sasl.jaas import JaasError, parse_single
-from odradek.network.sasl.java_options import JaasFile
 from odradek.network.sasl.kerberos import SERVICE_NAME
 from odradek.network.sasl.login import login_wrapper
 from odradek.network.tls.client import CurrentContext, tls_wrapper
@@ -23,12 +23,9 @@ if TYPE_CHECKING:
     from odradek.network.client.connection import Session, SocketWrapper
     from odradek.timer.clock import Clock
 
-_JAAS = "sasl.jaas.config"
-CLIENT_KEYS = ("security.protocol", "sasl.mechanism", _JAAS, SERVICE_NAME, CLIENT_HANDLER, *OAUTH_KEYS, *TLS_KEYS)
+CLIENT_KEYS = ("security.protocol", "sasl.mechanism", JAAS_CONFIG, SERVICE_NAME, CLIENT_HANDLER, *OAUTH_KEYS, *TLS_KEYS)
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
-_DEFAULT_MECHANISM = "GSSAPI"
 _JAVA_CLASSES = ("security.providers", "ssl.engine.factory.class", "sasl.login.class")
-_CONTEXT = "KafkaClient"
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,28 +89,15 @@ def chain(wrappers: list[SocketWrapper]) -> SocketWrapper | None:
 
 
 def _login(properties: Mapping[str, str], clock: Clock) -> SocketWrapper:
-    mechanism = properties.get("sasl.mechanism", _DEFAULT_MECHANISM)
-    text = properties.get(_JAAS)
-    where = _JAAS
+    mechanism = properties.get("sasl.mechanism", DEFAULT_MECHANISM)
+    text = properties.get(JAAS_CONFIG)
+    where = JAAS_CONFIG
     try:
         if text is not None:
             options = parse_single(text).options
         else:
-            where, options = _of_file(mechanism)
+            where, options = login_of_file(mechanism, os.environ)
         make = client_mechanism(mechanism, options, clock, properties.get)
     except JaasError as error:
         raise ValueError(f"{where}: {error}") from None
     return login_wrapper(make, properties.get("client.id", ""), clock)
-
-
-def _of_file(mechanism: str) -> tuple[str, Mapping[str, str]]:
-    """What to call the context of clients in the JAAS file, and the options of the mechanism's module in it."""
-    try:
-        where, modules = JaasFile(os.environ).need(_CONTEXT)
-    except JaasError as error:
-        raise ValueError(f"{_JAAS} is not set and no other SASL credentials were found: {error}") from None
-    wanted = LOGIN_MODULES.get(mechanism)
-    for module in modules:
-        if module.name == wanted:
-            return where, module.options
-    raise ValueError(f"{where} has no login module for {mechanism}" + (f": {wanted}" if wanted else ""))

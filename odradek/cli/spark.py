@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 import sys
 from pathlib import Path
 
@@ -11,35 +10,10 @@ import click
 from odradek.cli._connection.profiles import find
 from odradek.cli._schemas.dev_registry import dev_registry
 from odradek.client.errors import CommandError
-from odradek.spark_jobs.jobs import DEV_REGISTRY, JOBS, RUNNING_CLUSTER, require_spark
+from odradek.spark_jobs.jobs import DEV_REGISTRY, RUNNING_CLUSTER
+from odradek.spark_jobs.jobs._group import LAUNCHER
+from odradek.spark_jobs.jobs._group import JobGroup as JobGroup
 from odradek.timer.plurals import counted
-
-
-class JobGroup(click.Group):
-    """Lists all jobs but imports only the one that is run."""
-
-    def list_commands(self, ctx: click.Context) -> list[str]:
-        return sorted([*JOBS, *super().list_commands(ctx)])
-
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        if cmd_name not in JOBS:
-            return super().get_command(ctx, cmd_name)
-        try:
-            module = importlib.import_module(f"odradek.spark_jobs.jobs.{cmd_name.replace('-', '_')}")
-        except ImportError as error:
-            require_spark()
-            raise CommandError(
-                f"{error}: install the `spark` extra: pip install '.[spark]' in a clone of Odradek"
-            ) from None
-        found: click.Command = module.main
-        return found
-
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        rows = [
-            (name, JOBS.get(name) or self.commands[name].get_short_help_str(80)) for name in self.list_commands(ctx)
-        ]
-        with formatter.section("Commands"):
-            formatter.write_dl(rows)
 
 
 @click.group("spark", cls=JobGroup)
@@ -69,10 +43,25 @@ def package(target: Path) -> None:
     click.echo(f"{target}: {counted(count, 'file')}. Use it as: spark-submit --py-files {target} job.py")
 
 
+@command.command("launcher")
+@click.argument("target", default="odradek-job.py", type=click.Path(dir_okay=False, path_type=Path))
+def _launcher(target: Path) -> None:
+    """Write the script with which spark-submit runs the jobs."""
+    if target.suffix != ".py":
+        raise click.BadParameter("spark-submit needs a name that ends in .py", param_hint="TARGET")
+    try:
+        if target.exists() and target.read_bytes() != LAUNCHER.encode():
+            raise CommandError(f"{target} is another program; delete it, or choose another name")
+        target.write_text(LAUNCHER, encoding="utf-8")
+    except OSError as error:
+        raise CommandError(f"{target} cannot be written: {error.strerror}") from None
+    click.echo(f"{target}: use it as: spark-submit --py-files odradek-spark.zip {target} JOB")
+
+
 @command.command("python")
 @click.argument("target", default="odradek-python", type=click.Path(dir_okay=False, path_type=Path))
 def python(target: Path) -> None:
-    """Write a launcher for PYSPARK_PYTHON that imports PySpark from this environment instead of Spark's zip file."""
+    """Write a script for PYSPARK_PYTHON that imports PySpark from this environment instead of Spark's zip file."""
     from odradek.spark_jobs.package import write_script
 
     try:

@@ -20,12 +20,17 @@ from odradek.network.client.librdkafka_keys import parse_client_file, with_java_
 from odradek.network.text_files import read_text
 from odradek.spark_jobs._driver import RUNNING_CLUSTER, require_spark
 from odradek.spark_jobs._driver.connect_files import ConnectFiles
+from odradek.spark_jobs._driver.executors import prepare_executors, python_trouble, uses_executors
+from odradek.spark_jobs._driver.installation import chosen_master, spark_defaults
 from odradek.spark_jobs._settings.connection import BOOTSTRAP, SECURITY_KEYS
+from odradek.spark_jobs._settings.jvm_login import expect_jvm_options
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.package import python_with_folder
 
 PYTHON = "spark.pyspark.python"
 _COMMAND_CONFIG = "odradek.command-config"
+_JAVA_OPTIONS = ("spark.driver.defaultJavaOptions", "spark.driver.extraJavaOptions")
+_TASK_FAILURES = "org.apache.spark.scheduler.TaskSetManager"
 # Of a JVM that lives for some seconds: the optimizing compiler and a parallel collector take more than they give.
 SHORT_LIVED = {"spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "spark.ui.enabled": "false"}
 # PySpark would tell the JVM the Python line of every operation on a column, in several calls each.
@@ -67,10 +72,15 @@ def spark_options(function: F) -> F:
 
     @functools.wraps(function)
     def with_launch(*, master: str | None, confs: tuple[str, ...], as_json: bool, **others: Any) -> Any:
+        expect_jvm_options(lambda: _driver_java_options(confs))
         try:
             return function(launch=Launch(master, confs, as_json), **others)
         except OptionError as error:
             raise click.UsageError(str(error)) from None
+        except Exception as error:
+            if (message := python_trouble(error)) is None:
+                raise
+            raise click.ClickException(message) from None
 
     decorated = click.option("--json", "as_json", is_flag=True, help="Print the result as one JSON object.")(
         with_launch
@@ -80,6 +90,16 @@ def spark_options(function: F) -> F:
     )(decorated)
     help_text = "Spark master, or sc://HOST:PORT of a Spark Connect server. Default: SPARK_REMOTE, else local[*]."
     return cast(F, click.option("--master", help=help_text)(decorated))
+
+
+def _settings(confs: tuple[str, ...]) -> dict[str, str]:
+    """What a JVM that this process starts is configured with."""
+    return {**spark_defaults(), **pairs(confs, "--conf")}
+
+
+def _driver_java_options(confs: tuple[str, ...]) -> str:
+    settings = _settings(confs)
+    return " ".join(settings.get(key, "") for key in _JAVA_OPTIONS)
 
 
 def kafka_options(function: F) -> F:
@@ -187,20 +207,25 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
     """A Spark session in UTC with our formats registered; an existing one is used as it is.
 
     ``short`` says that there is little to do: a JVM of our own then starts with what suits a few seconds. ``--conf``
-    comes before that. Raises click.ClickException where Spark or Java is missing.
+    comes before that. The executors of a cluster are sent Odradek if they lack it. Raises click.ClickException where
+    Spark, Java or a library is missing.
     """
     require_spark()
     from pyspark.sql import SparkSession
 
+    from odradek.spark_jobs._pyspark.interpreter import is_local
     from odradek.spark_jobs.source import register
 
     remote = remote_url(master)
     builder, is_own = SparkSession.builder.appName(f"odradek {name}"), False
+    is_new = remote is None and SparkSession.getActiveSession() is None
     if remote is not None:
         builder = builder.remote(remote).config(map={**pairs(confs, "--conf")})
-    elif SparkSession.getActiveSession() is None:
+    elif is_new:
         said, is_own = pairs(confs, "--conf"), "PYSPARK_GATEWAY_PORT" not in os.environ
-        launched = launch_settings(master, short)
+        settings = _settings(confs) if is_own else said
+        launched = launch_settings(chosen_master(master, settings), short)
+        launched = {key: value for key, value in launched.items() if key == PYTHON or key not in settings}
         if PYTHON in launched and PYTHON not in said:
             if "SPARK_HOME" not in os.environ:  # of another Spark the zips may be of another version
                 launched[PYTHON] = python_with_folder(launched[PYTHON])
@@ -222,6 +247,13 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
         for logger in _NEEDLESS_WARNINGS:
             if _log_level(spark, logger) in ("INFO", "WARN"):  # by default it is INFO, and the console filters that
                 _set_log_level(spark, logger, "ERROR")
+    if is_new and uses_executors(name) and not is_connect(spark) and not is_local(spark.sparkContext):
+        level = _set_log_level(spark, _TASK_FAILURES, "OFF")
+        try:
+            for note in prepare_executors(spark.sparkContext, name):
+                say(note)
+        finally:
+            _set_log_level(spark, _TASK_FAILURES, level)
     register(spark)
     return spark
 

@@ -108,7 +108,8 @@ SOURCE = [
         "maxOffsetsPerTrigger",
         "S",
         "none",
-        "Maximum number of offsets in a micro-batch, across all partitions. Requires Spark 4.2.",
+        "Maximum number of offsets in a micro-batch, across all partitions. Before Spark 4.2, it needs "
+        "`register` and a repeating trigger.",
     ),
     same(
         "minOffsetsPerTrigger",

@@ -24,28 +24,25 @@ def use_drivers_python() -> None:
 
     @functools.wraps(wrap)
     def wrap_with_python(sc: Any, func: Any, *more: Any, **options: Any) -> Any:
-        context: Any = _WithPython(sc) if _is_ours(func) and _has_default_python(sc) else sc
+        context: Any = _WithPython(sc) if _is_ours(func) and has_default_python(sc) else sc
         return wrap(context, func, *more, **options)
 
     udf._wrap_function = wrap_with_python
 
 
 def replace_found_source(spark: Any, source: type[Any]) -> None:
-    """Give the driver's Python to a source that Spark has found by itself, and refuses to register again.
+    """Replace a source that Spark has found by itself, and refuses to register again.
 
-    In a clone's directory, even a Python without the dependencies finds the formats. The entry is changed in place,
+    The found one has neither the driver's Python nor the archives of `--py-files`. The entry is changed in place,
     because every session shares it, including the copy in which a stream runs.
     """
     from py4j.protocol import Py4JError
 
-    context = vars(spark).get("_sc")  # Spark Connect has none
-    if context is None or not _has_default_python(context):
-        return
     with contextlib.suppress(Py4JError):  # a vendor's build may keep it elsewhere; the found source then stays
         found = spark._jsparkSession.sessionState().dataSourceManager().lookupDataSource(source.name())
         field = found.getClass().getDeclaredField("dataSourceCls")
         field.setAccessible(True)
-        field.set(found, udf._wrap_function(context, source))
+        field.set(found, udf._wrap_function(spark.sparkContext, source))
 
 
 def _is_ours(function: Any) -> bool:
@@ -53,10 +50,15 @@ def _is_ours(function: Any) -> bool:
     return str(getattr(inner, "__module__", "")).startswith("odradek.spark_jobs.")
 
 
-def _has_default_python(context: Any) -> bool:
+def has_default_python(context: Any) -> bool:
     """Only a setting that PySpark has applied counts. One that it ignores may name a Python without Odradek."""
     is_configured = context.pythonExec != _SPARKS_DEFAULT or os.environ.get("PYSPARK_PYTHON") == _SPARKS_DEFAULT
-    return context.master.partition("[")[0] == "local" and not is_configured
+    return is_local(context) and not is_configured
+
+
+def is_local(context: Any) -> bool:
+    """Whether the tasks run in the driver's JVM."""
+    return bool(context.master.partition("[")[0] == "local")
 
 
 class _WithPython:

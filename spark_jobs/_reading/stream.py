@@ -27,6 +27,7 @@ from odradek.spark_jobs._reading.tasks import read_range, tasks
 from odradek.spark_jobs._settings.options import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.compat import (
+    REPEATING_TRIGGER,
     DataSourceStreamReader,
     InputPartition,
     ReadAllAvailable,
@@ -35,7 +36,7 @@ from odradek.spark_jobs.compat import (
     ReadMinRows,
     SupportsTriggerAvailableNow,
     _simple_reader_class,
-    require_admission_control,
+    check_rate_limits,
 )
 from odradek.timer.clock import Clock, SystemClock, pause
 
@@ -223,11 +224,10 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
     """Of a small batch that the driver has read, from `partitions` until Spark takes them."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
-        self._options = ReadOptions.parse(options, streaming=True)
-        if self._options.max_offsets_per_trigger is not None:
-            require_admission_control("maxOffsetsPerTrigger")
-        if self._options.min_offsets_per_trigger is not None:
-            require_admission_control("minOffsetsPerTrigger")
+        given = dict(options)
+        is_repeating = given.pop(REPEATING_TRIGGER, None) is not None
+        self._options = ReadOptions.parse(given, streaming=True)
+        check_rate_limits(self._options.max_offsets_per_trigger, self._options.min_offsets_per_trigger, is_repeating)
         self._last_end = INITIAL
         self._metadata: ClusterMetadata | None = None
         self._planner: StreamPlanner | None = None
@@ -266,7 +266,7 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
         # only when there is a next batch.
         planner = self.planner
         self.commit(start)
-        self._last_end = planner.latest_offset(start, ReadAllAvailable() if limit is None else limit)
+        self._last_end = planner.latest_offset(start, limit)
         return self._last_end
 
     def reportLatestOffset(self) -> dict[str, Any] | None:

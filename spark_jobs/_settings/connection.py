@@ -17,6 +17,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import ClientSecurity
 from odradek.network.config_providers import PROVIDERS, resolve
 from odradek.spark_jobs._settings.contact import Contact
+from odradek.spark_jobs._settings.jvm_login import with_jvm_login
 from odradek.spark_jobs.option_table import OptionError, count, positive
 from odradek.timer.clock import SystemClock
 
@@ -133,16 +134,18 @@ def socket_wrapper(security: ClientSecurity, clock: Clock) -> SocketWrapper | No
 
 
 def _resolved_security(security: ClientSecurity) -> ClientSecurity:
-    """With the values that its placeholders have now, on this machine. Raises OptionError."""
+    """With the values that its placeholders and its JAAS file have now, on this machine. Raises OptionError."""
     try:
-        return ClientSecurity(tuple(resolve(dict(security.properties), parse_properties).items()))
+        return ClientSecurity(tuple(with_jvm_login(resolve(dict(security.properties), parse_properties)).items()))
     except ValueError as error:
         raise _told(error) from None
 
 
 def _told(error: ValueError) -> OptionError:
     text = f"option kafka.{error}"
-    if ".location: " in text or "cannot be resolved" in text:
+    if text.endswith("login.config' is not set"):
+        text += f" on {socket.gethostname()}; set it in the extraJavaOptions of the driver and of the executors"
+    elif any(each in text for each in (".location: ", "cannot be resolved", "the JAAS file")):
         text += f" (on {socket.gethostname()}: driver and executors each read their own files)"
     return OptionError(text)
 

@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.network.client.security import ClientSecurity
 from odradek.network.java_regex.pattern import PatternError, compile_java
@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 
 EARLIEST = -2
 LATEST = -1
+
+_OFFSETS_EXAMPLE = 'JSON such as {"topicA":{"0":23,"1":-1},"topicB":{"0":-2}}'
 
 Partition = tuple[str, int]
 
@@ -78,6 +80,30 @@ class Subscription:
         return topic in self.topics or topic in self.assignment
 
 
+class StreamBounds(NamedTuple):
+    """Where a stream starts and how large its batches are: the options that a batch read ignores or reads otherwise."""
+
+    starting: Limit
+    max_offsets: int | None
+    min_offsets: int | None
+    max_delay_ms: int
+
+    @classmethod
+    def parse(cls, given: Mapping[str, str]) -> StreamBounds:
+        """Read them from lower-cased options. Raises OptionError."""
+        for name in ("endingoffsets", "endingoffsetsbytimestamp", "endingtimestamp"):
+            if name in given:
+                raise OptionError(f"option {name} is not valid in streaming queries: a stream has no end")
+        maximum, minimum = positive(given, "maxOffsetsPerTrigger"), positive(given, "minOffsetsPerTrigger")
+        if maximum is not None and minimum is not None and maximum < minimum:
+            raise OptionError("maxOffsetsPerTrigger must not be below minOffsetsPerTrigger")
+        delay_ms = duration_ms(given.get("maxtriggerdelay", "15m"), "maxTriggerDelay")
+        starting = _limit(given, "starting", Edge.LATEST)
+        _timestamp_strategy(given)
+        _group_id(given, starting)
+        return cls(starting, maximum, minimum, delay_ms)
+
+
 @dataclass(frozen=True, slots=True)
 class ReadOptions:
     """Validated options of a read. `bootstrap_servers` is empty in a batch read of the store alone."""
@@ -121,24 +147,12 @@ class ReadOptions:
         """Check and read the options. Raises OptionError."""
         given = {name.lower(): value for name, value in options.items()}
         check_names(given, "S" if streaming else "R")
-        starting = _limit(given, "starting", Edge.LATEST if streaming else Edge.EARLIEST)
+        bounds = StreamBounds.parse(given if streaming else {})
+        starting = bounds.starting if streaming else _limit(given, "starting", Edge.EARLIEST)
         ending = _limit(given, "ending", Edge.LATEST)
-        if streaming:
-            for name in ("endingoffsets", "endingoffsetsbytimestamp", "endingtimestamp"):
-                if name in given:
-                    raise OptionError(f"option {name} is not valid in streaming queries: a stream has no end")
-        else:
+        if not streaming:
             _check_batch_limits(starting, ending)
-            for name in ("maxoffsetspertrigger", "minoffsetspertrigger", "maxtriggerdelay"):
-                if name in given:
-                    given.pop(name)
-        strategy = given.get("startingoffsetsbytimestampstrategy", "error").lower()
-        if strategy not in ("error", "latest"):
-            raise OptionError(f"startingOffsetsByTimestampStrategy is {strategy!r}; expected 'error' or 'latest'")
-        max_offsets = positive(given, "maxOffsetsPerTrigger")
-        min_offsets = positive(given, "minOffsetsPerTrigger")
-        if max_offsets is not None and min_offsets is not None and max_offsets < min_offsets:
-            raise OptionError("maxOffsetsPerTrigger must not be below minOffsetsPerTrigger")
+        strategy = _timestamp_strategy(given)
         include_headers = flag(given, "includeHeaders", False)
         isolation = given.get("kafka.isolation.level", "read_uncommitted")
         if isolation not in ("read_committed", "read_uncommitted"):
@@ -158,9 +172,9 @@ class ReadOptions:
             fail_on_data_loss=flag(given, "failOnDataLoss", True),
             min_partitions=positive(given, "minPartitions"),
             max_records_per_partition=positive(given, "maxRecordsPerPartition"),
-            max_offsets_per_trigger=max_offsets,
-            min_offsets_per_trigger=min_offsets,
-            max_trigger_delay_ms=duration_ms(given.get("maxtriggerdelay", "15m"), "maxTriggerDelay"),
+            max_offsets_per_trigger=bounds.max_offsets,
+            min_offsets_per_trigger=bounds.min_offsets,
+            max_trigger_delay_ms=bounds.max_delay_ms,
             poll_timeout_ms=positive(given, "kafkaConsumer.pollTimeoutMs") or 120_000,
             fetch_retries=count(given, "fetchOffset.numRetries", 3),
             fetch_retry_interval_ms=count(given, "fetchOffset.retryIntervalMs", 10),
@@ -184,6 +198,13 @@ class ReadOptions:
 
 
 ALL_COLUMNS = ("key", "value", "topic", "partition", "offset", "timestamp", "timestampType")
+
+
+def _timestamp_strategy(given: Mapping[str, str]) -> str:
+    strategy = given.get("startingoffsetsbytimestampstrategy", "error").lower()
+    if strategy not in ("error", "latest"):
+        raise OptionError(f"startingOffsetsByTimestampStrategy is {strategy!r}; expected 'error' or 'latest'")
+    return strategy
 
 
 def _records_per_task(given: Mapping[str, str]) -> int | None:
@@ -269,6 +290,9 @@ def _limit(given: Mapping[str, str], side: str, default: Edge) -> Limit:
     lowered = offsets.strip().lower()
     if lowered in ("earliest", "latest") or (lowered == "group" and side == "starting"):
         return Edge(lowered)
+    if not lowered.startswith("{"):
+        words = "'earliest', 'latest', 'group'" if side == "starting" else "'latest'"
+        raise OptionError(f"option {side}Offsets is {offsets!r}; expected {words} or {_OFFSETS_EXAMPLE}")
     return ByOffset(_by_partition(offsets, f"{side}Offsets"))
 
 
@@ -284,7 +308,7 @@ def _check_batch_limits(starting: Limit, ending: Limit) -> None:
 
 
 def _by_partition(text: str, option: str) -> dict[Partition, int]:
-    example = 'expected JSON such as {"topicA":{"0":23,"1":-1},"topicB":{"0":-2}}'
+    example = f"expected {_OFFSETS_EXAMPLE}"
     found: dict[Partition, int] = {}
     for topic, partitions in _json_object(text, option, example).items():
         if not isinstance(partitions, dict):

@@ -21,7 +21,7 @@ from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsR
 from odradek.network.text_files import read_text
 from odradek.spark_jobs._driver.session import Launch, cluster_options, say, spark_options
 from odradek.spark_jobs._settings.connection import open_cluster
-from odradek.spark_jobs.jobs.html import bars, heading, page, paragraph, table
+from odradek.spark_jobs.jobs._html import bars, heading, page, paragraph, table
 from odradek.spark_jobs.jobs.output_file import OutputFile
 from odradek.timer.plurals import counted
 

@@ -9,7 +9,7 @@ import click
 
 from odradek.spark_jobs._driver.session import _SPLITTING, Launch, _unsplit, kafka_options, spark_options, topic_options
 from odradek.spark_jobs.jobs import summary
-from odradek.spark_jobs.jobs.html import bars, heading, page, paragraph, table
+from odradek.spark_jobs.jobs._html import bars, heading, page, paragraph, table
 from odradek.spark_jobs.jobs.output_file import OutputFile
 from odradek.spark_jobs.jobs.sizing import open_for_topics, sizes_on_disk
 from odradek.spark_jobs.jobs.summary import SummarySource, Times, bars_of

@@ -139,8 +139,8 @@ def to_schema_registry(
     """
     from pyspark.sql.types import BinaryType
 
+    from odradek.spark_jobs._pyspark.stream_start import check_streams_at_start
     from odradek.spark_jobs._pyspark.threads import write_from_any_thread
-    from odradek.spark_jobs._pyspark.update_mode import explain_update_mode
     from odradek.spark_jobs.schemas._encoding.choice import Choice, column_type
     from odradek.spark_jobs.schemas._encoding.headers import encoded_part, without_schema_header
     from odradek.spark_jobs.schemas._encoding.work import Encode, warn_of_nulls
@@ -158,7 +158,7 @@ def to_schema_registry(
     warn_of_nulls("to_schema_registry", mode, subject, encoded_part(frame.schema, column, target, subject))
     frame = without_schema_header(frame, column, target, subject)
     result, value = _counted(frame, Encode(chosen, message, column, target, mode, options), BinaryType(), metrics)
-    explain_update_mode()
+    check_streams_at_start()
     write_from_any_thread()
     return result.select(*(value if name == target else _named(name) for name in names))
 

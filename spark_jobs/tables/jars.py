@@ -5,13 +5,11 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping
-from pathlib import Path
 from typing import NamedTuple
 
 import click
 
-from odradek.log.files.properties_text import parse_properties
-from odradek.network.text_files import read_text
+from odradek.spark_jobs._driver.installation import chosen_master, spark_defaults, spark_home
 from odradek.spark_jobs._driver.session import Launch, pairs, remote_url
 from odradek.spark_jobs.tables._jar_cache import local_jars
 from odradek.spark_jobs.tables._repositories import SPARK_REPOSITORIES, without_logins
@@ -50,15 +48,7 @@ class Installation(NamedTuple):
     @classmethod
     def find(cls) -> Installation:
         """The one in SPARK_HOME, else PySpark's own. Raises click.ClickException."""
-        from pyspark import __file__ as package
-
-        home = Path(os.environ.get("SPARK_HOME") or Path(package).parent)
-        file = Path(os.environ.get("SPARK_CONF_DIR") or home / "conf", "spark-defaults.conf")
-        try:
-            defaults = parse_properties(read_text(file)) if file.exists() else {}
-        except (OSError, ValueError) as error:
-            raise click.ClickException(f"cannot read {file}: {error}") from None
-        return cls(tuple(each.name for each in home.glob("jars/*.jar")), defaults)
+        return cls(tuple(each.name for each in spark_home().glob("jars/*.jar")), spark_defaults())
 
     def version_of(self, artifact: str) -> str:
         """The version of one of its jars. Raises click.ClickException."""
@@ -120,7 +110,7 @@ def with_jars(launch: Launch, path: str, kind: str | None = None) -> Launch:
         added[_EXTENSIONS] = ",".join(filter(None, [given.get(_EXTENSIONS), DELTA_SETTINGS[_EXTENSIONS]]))
     if needed:
         # Local executors share the driver's class path; spark.jars would copy the AWS SDK (600 MB) at every start.
-        is_local = re.fullmatch(r"local(\[.*\])?", launch.master or given.get("spark.master", "local"))
+        is_local = re.fullmatch(r"local(\[.*\])?", chosen_master(launch.master, given))
         if is_local and kind == DELTA and _SNAPSHOT_TASKS not in given:
             added[_SNAPSHOT_TASKS] = str(os.cpu_count() or 1)  # Delta's default of 50 is for a cluster
         key, separator = (_CLASS_PATH, os.pathsep) if is_local else (_JARS, ",")

@@ -2,16 +2,9 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
-from pathlib import Path
-from zipfile import ZipFile
-
 import pytest
 
 from tests.site.test_site import PAGES, commands_in
-from tests.support.cluster import python_environment
 from tests.support.paths import ROOT
 
 GUIDE = "tests/operations/test_pages.py::test_"
@@ -45,7 +38,8 @@ RUN = {
     "docs/security/sasl.md": SECURITY,
     "docs/security/tls.md": "tests/cluster/test_machine_commands.py::test_the_pages_reload_renews_every_port",
     "docs/spark/README.md": "tests/spark/test_first_pipeline.py::test_the_commands_give_the_pipeline_a_total",
-    "docs/spark/cluster.md": "tests/site/test_commands_are_run.py::test_the_zip_of_the_spark_source",
+    "docs/spark/cluster.md": "tests/spark/test_cluster_pages.py::test_deployment",
+    "docs/spark/jobs.md": "tests/spark/test_cluster_pages.py::test_job",
     "docs/start/command-line.md": "tests/cluster/test_readme.py::test_the_tour",
     "docs/start/faults.md": "tests/cluster/test_dev_detached.py::test_the_events_are_commands",
     "docs/start/switching.md": "tests/site/test_start.py::test_switching",
@@ -62,7 +56,6 @@ NOT_RUN = {
     "docs/spark/change-data.md": "tests/spark/test_change_data.py runs them with its own topics",
     "docs/spark/mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",
     "docs/spark/tables.md": "tests/spark/test_table.py and table_cases.py run them with their own topics",
-    "docs/spark/jobs.md": "the jobs run in tests/spark with their own topics and directories, and by docs/operations",
 }
 
 
@@ -75,14 +68,3 @@ def test_no_page_is_forgotten() -> None:
 def test_its_test_is_there(page: str) -> None:
     file, _, test = RUN[page].partition("::")
     assert f"\ndef {test}(" in (ROOT / file).read_text(encoding="utf-8")
-
-
-def test_the_zip_of_the_spark_source(tmp_path: Path) -> None:
-    (command,) = commands_in(ROOT / "docs" / "spark" / "cluster.md")
-    words = [sys.executable, "-m", "odradek", *command.split()[1:]]
-    done = subprocess.run(
-        words, cwd=tmp_path, env={**os.environ, **python_environment()}, capture_output=True, text=True, check=False
-    )
-    assert done.returncode == 0, done.stderr
-    (made,) = tmp_path.glob("*.zip")
-    assert any(name.startswith("odradek/spark_jobs/") for name in ZipFile(made).namelist())

@@ -8,10 +8,12 @@ from tests import tiers
 from tests.reference.kafka import cache_folder
 from tests.support.cluster import python_environment
 from tests.support.fetched import fetched_once
-from tests.support.prerequisites import unavailable
+from tests.support.prerequisites import require, unavailable
 
 SUPPORTED = {"4.0": "4.0.5", "4.1": "4.1.4", "4.2": "4.2.0", "4.3": "4.3.0"}
 UNSUPPORTED = "3.5.10"
+ALL = bool(os.environ.get("ODRADEK_TEST_ALL_SPARKS"))
+CHOSEN = list(SUPPORTED) if ALL else ["4.0"]
 FETCH_TIMEOUT_S = 900
 
 
@@ -32,6 +34,15 @@ def folder(version):
             raise ReleaseUnavailableError(f"pip could not install pyspark {version}: {done.stderr[-500:]}")
 
     return fetched_once(target, fetch)
+
+
+def old_python():
+    """The prefix of a Python 3.10, which Apache Spark's images have."""
+    require("micromamba")
+    target = cache_folder() / "python-3.10"
+    command = ["micromamba", "create", "--yes", "--quiet", "--always-copy", "--channel", "conda-forge", "python=3.10"]
+    fetched_once(target, lambda: subprocess.run([*command, "--prefix", target / "prefix"], check=True, timeout=900))
+    return target / "prefix"
 
 
 def environment(version):

@@ -105,9 +105,14 @@ def standalone(directory: Path, workers: int = 2) -> Iterator[Standalone]:
         cluster.stop()
 
 
-def bare_python(directory: Path) -> Path:
+def bare_python(directory: Path, without: tuple[str, ...] = ()) -> Path:
     """A Python with all that is installed here but this checkout: editable installs are left out."""
     places = [place for place in sys.path if place.endswith("site-packages")]
+    if without:
+        (links := directory / "site-packages").mkdir()
+        for entry in (entry for place in places for entry in Path(place).iterdir() if entry.name not in without):
+            (links / entry.name).symlink_to(entry)
+        places = [str(links)]
     script = directory / "python"
     path = os.pathsep.join(places)
     script.write_text(f'#!/bin/sh\nPYTHONPATH="$PYTHONPATH:{path}" exec "{sys.executable}" -S "$@"\n')

@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import Producer
 from pyspark.sql.functions import expr
 
-from odradek.spark_jobs._pyspark.update_mode import explain_update_mode
+from odradek.spark_jobs._pyspark.stream_start import check_streams_at_start
 from tests.spark.test_stream import run_available_now, stream
 from tests.spark.topics import make_topic
 from tests.support.cluster import Cluster
@@ -88,7 +88,7 @@ def test_transform_with_state(spark: Any, cluster: Cluster, tmp_path: Path) -> N
 def test_triggers_that_need_a_source_in_the_jvm_say_so(
     spark: Any, cluster: Cluster, tmp_path: Path, trigger: dict[str, Any]
 ) -> None:
-    explain_update_mode()  # as after any typed write in this process
+    check_streams_at_start()  # as after any typed write in this process
     frame = stream(spark, cluster, make_topic(cluster, 1), startingOffsets="earliest").select("value")
     writer = frame.writeStream.format("odradek").option("kafka.bootstrap.servers", cluster.bootstrap)
     writer = writer.option("topic", make_topic(cluster, 1)).option("checkpointLocation", str(tmp_path))

@@ -13,7 +13,6 @@ from tests.spark.topics import make_topic
 from tests.spark.unactivated import run_unactivated
 from tests.support.cluster import ROOT
 
-ALL = bool(os.environ.get("ODRADEK_TEST_ALL_SPARKS"))
 UNACTIVATED = """
 import sys
 from pyspark.sql import SparkSession, functions as f
@@ -32,7 +31,7 @@ print(typed.select(own("value")).collect())
 
 
 @pytest.mark.timeout(1500)  # may download PySpark first
-@pytest.mark.parametrize("series", list(releases.SUPPORTED) if ALL else ["4.0"])
+@pytest.mark.parametrize("series", releases.CHOSEN)
 def test_reads_writes_and_streams(cluster, tmp_path, series):
     version = releases.SUPPORTED[series]
     source, target = make_topic(cluster, 1), make_topic(cluster, 1)
@@ -74,7 +73,7 @@ def test_reads_writes_and_streams(cluster, tmp_path, series):
 )
 def test_spark_3_is_told_to_use_the_connector(tmp_path, arguments):
     """On the real release by command. In CI the installed one imitates it, which saves its download."""
-    if ALL:
+    if releases.ALL:
         environment = releases.environment(releases.UNSUPPORTED)
     else:
         (tmp_path / "sitecustomize.py").write_text(
@@ -89,7 +88,7 @@ def test_spark_3_is_told_to_use_the_connector(tmp_path, arguments):
 
 
 @pytest.mark.timeout(1500)  # may download PySpark first
-@pytest.mark.parametrize("series", list(releases.SUPPORTED) if ALL else ["4.0"])
+@pytest.mark.parametrize("series", releases.CHOSEN)
 def test_only_our_functions_get_the_drivers_python(cluster, tmp_path, series):
     """As in a clone's directory, Spark's own search finds the formats, with a Python that cannot run them."""
     (tmp_path / "1.avsc").write_text('"int"')

@@ -18,6 +18,7 @@ from confluent_kafka.admin import AdminClient
 from odradek.dev.polling import wait_until
 from odradek.spark_jobs._offsets.position import Position
 from odradek.spark_jobs.lag import Lag, LagListener
+from odradek.spark_jobs.option_table import OptionError
 from tests.spark.topics import fill, make_topic
 from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment
 
@@ -208,3 +209,23 @@ def stream_end(cluster: Cluster, topic: str) -> dict[int, int]:
         return {p: consumer.get_watermark_offsets(TopicPartition(topic, p), timeout=60)[1] for p in range(2)}
     finally:
         consumer.close()
+
+
+@pytest.mark.parametrize(
+    ("option", "value", "message"),
+    [
+        ("startingOffsets", "earlest", "expected 'earliest', 'latest', 'group' or JSON"),
+        ("startingOffsets", "group", "odradek.group.id is not set"),
+        ("startingTimestamp", "noon", "expected milliseconds"),
+        ("startingOffsetsByTimestampStrategy", "never", "expected 'error' or 'latest'"),
+        ("endingOffsets", "latest", "a stream has no end"),
+        ("maxOffsetsPerTrigger", "many", "expected a positive integer"),
+        ("maxTriggerDelay", "soon", "expected a duration"),
+    ],
+)
+def test_an_option_that_only_the_stream_checks_fails_its_start(spark, cluster, tmp_path, option, value, message):
+    writer = stream(spark, cluster, "unread", **{option: value}).writeStream.option("checkpointLocation", str(tmp_path))
+    for start in (writer.format("noop").start, lambda: writer.toTable("unwritten", "parquet")):
+        with pytest.raises(OptionError, match=message):
+            start()
+    assert list(tmp_path.iterdir()) == []

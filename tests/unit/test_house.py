@@ -63,9 +63,9 @@ ORDERS = {
         _leader waiting _leader_appender _repair follower log_dirs _health replica_manager become_leader_or_follower
     """,
     "spark_jobs": """
-        _archives _garbage _timestamps locations _options option_table compat _pyspark _loops worker decode encode
-        _settings _offsets _kept_clients cluster fetcher _remote _reading _writing segments source lag lag_metrics
-        package schemas _driver mirror tables jobs history daemon
+        _archives _libraries _garbage _timestamps locations _options option_table compat _loops worker decode encode
+        _settings _pyspark _offsets _kept_clients cluster fetcher _remote _reading _writing segments source lag
+        lag_metrics package schemas _driver mirror tables jobs history daemon
     """,
     "odradek.cli": """
         _terminal _connection _services _schemas _replicas _logs _admin _groups _records _remote completion spark main
@@ -93,7 +93,13 @@ PRIVATE = {
     # Unloading the modules would only delay the end.
     *(f"odradek/{path}: os._exit" for path in ("__main__.py", "dev/_template/serving.py")),
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
-    "spark_jobs/_pyspark/update_mode.py: writer._jwrite",  # nor to a stream's output mode
+    "spark_jobs/_driver/executors.py: context._temp_dir",  # nor to a directory that ends with the application
+    "spark_jobs/source.py: context._python_includes",  # nor to the archives that it sends to the executors
+    # Nor to a stream's output mode, trigger and plan.
+    *(
+        f"spark_jobs/_pyspark/stream_start.py: {name}"
+        for name in ("writer._jwrite", "writer._spark", "writer._spark._jvm")
+    ),
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
     "spark_jobs/_pyspark/interrupts.py: context._jvm",  # nor to the interrupt of a query's thread
     # Nor can it activate the session of a writer in another thread.

@@ -30,7 +30,8 @@ def test_the_executors_template_is_a_pod_and_names_fit() -> None:
     pod = by_kind["Job"]["spec"]["template"]
     assert by_kind["Service"]["spec"]["selector"] == pod["metadata"]["labels"]
     assert pod["spec"]["serviceAccountName"] == by_kind["ServiceAccount"]["metadata"]["name"]
-    settings = dict(each.removeprefix("--conf=").split("=", 1) for each in pod["spec"]["containers"][0]["args"][1:-1])
+    confs = (each for each in pod["spec"]["containers"][0]["args"] if each.startswith("--conf="))
+    settings = dict(each.removeprefix("--conf=").split("=", 1) for each in confs)
     ports = [str(each["port"]) for each in by_kind["Service"]["spec"]["ports"]]
     assert [settings["spark.driver.port"], settings["spark.driver.blockManager.port"]] == ports
     assert settings["spark.driver.host"] == f"{by_kind['Service']['metadata']['name']}.streams.svc"
