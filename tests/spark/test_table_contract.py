@@ -4,6 +4,7 @@ import json
 import shutil
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Producer
 
 from tests.spark.table_driver import driver, jar_environment
@@ -24,7 +25,7 @@ from tests.spark.test_change_data import NOW_MS, UNCHANGED, event
 from tests.spark.test_table import job, kind  # noqa: F401
 from tests.spark.topics import make_topic
 from tests.support.paths import ROOT
-from tests.support.releases import MACHINES_RELEASE, TIERED_RELEASE, source_of
+from tests.support.releases import MACHINES_RELEASE, RESERVE_RELEASE, TIERED_RELEASE, source_of
 
 # ruff: noqa: F811
 
@@ -199,11 +200,12 @@ def driver_of(release, kind, folder):
     return driver(source, environment)
 
 
-def test_a_table_of_release_0_6_continues(request, kind, cluster, tmp_path):
+@pytest.mark.parametrize("release", [MACHINES_RELEASE, RESERVE_RELEASE])
+def test_a_table_of_a_release_continues(request, kind, cluster, tmp_path, release):
     topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
     value, command = schemas.register(1, n="int"), table_command(cluster, kind, path, topic, "--registry", schemas.path)
     send(cluster, topic, [Record(None, value(n=1))])
-    with driver_of(MACHINES_RELEASE, kind, tmp_path) as released:
+    with driver_of(release, kind, tmp_path) as released:
         released.run(*command)
     send(cluster, topic, [Record(None, value(n=2))])
     assert request.getfixturevalue("job").run(*command)["records"] == 1
