@@ -85,9 +85,9 @@ class Backlog:
         return {id_: it.directory for id_, it in shares.items() if measured.sizes[it.file_system] + more > it.size}
 
     def _is_in_doubt(self, share: _Share, measured: _Measurement, more: int) -> bool:
-        if (size := measured.sizes[share.file_system]) > share.size:
+        if (size := measured.sizes[share.file_system] + more) > share.size:
             return self._clock.monotonic_ms() - measured.at_ms >= _VERDICT_MS
-        return size + self._added + more > share.size
+        return size + self._added > share.size
 
     def _measure(self, shares: dict[int, _Share]) -> _Measurement:
         sizes = Counter[str]()
