@@ -200,7 +200,8 @@ class Reserves:
         if not (space := account.space).reserve:
             return _LONGEST_MS
         is_filling = self._clock.monotonic_ms() < account.busy_until_ms and not account.directory.state.is_full
-        return min(max(space.headroom / _FASTEST_BYTES_PER_MS, _BUSY_MS if is_filling else _IDLE_MS), _LONGEST_MS)
+        headroom = space.headroom - account.sample.preallocated
+        return min(max(headroom / _FASTEST_BYTES_PER_MS, _BUSY_MS if is_filling else _IDLE_MS), _LONGEST_MS)
 
     def sample(self, path: str, synced: int = 0) -> None:
         """Ask the disk, which is known to have the first `synced` bytes of those written."""

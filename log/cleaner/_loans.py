@@ -10,6 +10,7 @@ from odradek.log._directory.file_system import sync_file_system
 from odradek.log._directory.space import Claim
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogCleaningAbortedError
+from odradek.log.files.file_records import MAX_FILE_SIZE
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.timer.clock import Clock
 
@@ -53,7 +54,7 @@ class Loans:
             nonlocal unsynced
             claim = Claim.UPKEEP if disks.is_pressed(path, log.topic_partition.topic) else Claim.REWRITE
             space = disks.reserves.space(path)
-            unsynced += size
+            unsynced = min(unsynced + size, MAX_FILE_SIZE)  # the cleaner syncs each segment that it finishes
             if space.reserve and unsynced > max(space.spare(claim), space.core // _SYNCS_PER_RESERVE):
                 sync_file_system(path)
                 disks.reserves.sample(path)

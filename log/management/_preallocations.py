@@ -20,6 +20,8 @@ from odradek.log.partition.partition_log import PartitionLog
 _BLOCK_BYTES: Final = 512
 _SLACK_BYTES, _SLACK_PART = 32 << 10, 512
 """Any file system may need this much, and this part of a file's size, for its last block and its map of blocks."""
+_TRIALS: Final = 8
+"""So many files show whether truncation frees anything. No sample is taken meanwhile."""
 
 
 class Preallocations:
@@ -52,7 +54,9 @@ class Preallocations:
     def release(self) -> None:
         """Release what the last measurement has found."""
         before = after = 0
-        for segment, log in self._findings[1].items():
+        for number, (segment, log) in enumerate(self._findings[1].items()):
+            if number >= _TRIALS and after > before // 2:
+                break
             with suppress(LogError, OSError):  # the log has been closed or deleted, or its own work meets the error
                 log.flush()  # or the truncation would write the file out while appends wait for the lock
                 with log.lock:  # an append writes before it updates the size

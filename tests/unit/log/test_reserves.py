@@ -7,6 +7,8 @@ import pytest
 
 from odradek.log._directory.space import AUTOMATIC, reserve_of
 from odradek.log._directory.watch import DiskWatch
+from odradek.log.cleaner._loans import Loans
+from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import ManualClock
 
 MIB = 1 << 20
@@ -34,6 +36,7 @@ def disk(tmp_path, monkeypatch):
     found = SimpleNamespace(total=1 << 40, free=500, reserves=watch.reserves, paths=paths, during_sample=lambda: None)
     found.cached, found.syncs, found.append, found.clock, found.directory = 0, 0, append, clock, watch[paths[0]]
     found.watch = lambda reserve, **options: watch.reserves.watch([watch[each] for each in paths], reserve, **options)
+    found.disks = watch
     found.step = lambda: watch.reserves.step(paths[0])
     monkeypatch.setattr("os.statvfs", statvfs)
     monkeypatch.setattr("odradek.log._directory.reserves.sync_file_system", sync)
@@ -139,3 +142,24 @@ def test_the_coordinators_stop_at_a_fifth_of_the_reserve_and_resume_at_a_quarter
         disk.free = counted * percent // 100
         disk.step()
         assert (disk.directory.state.is_full, disk.directory.state.is_exhausted) == (True, is_exhausted)
+
+
+def test_preallocated_blocks_do_not_delay_the_next_sample(disk):
+    """Other brokers on the disk wait only briefly for their release, and on ZFS they are never freed."""
+    disk.free = 500 * MIB
+    disk.watch(100 * MIB, preallocated=lambda _: SimpleNamespace(is_found=True, measure=lambda: 9_000 * MIB))
+    assert disk.step() == 100
+
+
+@pytest.mark.parametrize(("free", "syncs"), [(5_000 * MIB, 0), (1_500 * MIB, 10)])
+def test_a_long_compaction_syncs_only_a_file_system_that_one_segment_could_fill(disk, monkeypatch, free, syncs):
+    synced, path = [], disk.paths[0]
+    monkeypatch.setattr("odradek.log.cleaner._loans.sync_file_system", synced.append)
+    disk.free = free
+    disk.watch(100 * MIB)
+    log = SimpleNamespace(env=SimpleNamespace(disks=disk.disks), parent_dir=path, directory=path)
+    log.topic_partition = TopicPartition("orders", 0)
+    check = Loans(disk.clock).begin(log)
+    for _ in range(150):
+        check(100 * MIB)
+    assert len(synced) == syncs
