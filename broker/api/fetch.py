@@ -72,5 +72,6 @@ def respond_to_consumer(
     """Respond to a fetch of one partition, whose `FetchContext` the caller has made."""
     session = SimpleNamespace(settle=context.settle, give_up=context.throttled)
     member = call.raw, call if call.has_quotas else None, session
-    Responses(call.broker, call.version, -1, False).respond([member], [(context.cached_of(key), result)], 1)
+    cached = context.cached_of(key)
+    Responses(call.broker, call.version, -1, False).respond([member], [(cached, result)], 1, None, [cached.entry])
     result.release()

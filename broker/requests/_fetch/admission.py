@@ -96,7 +96,11 @@ def _reader_of(broker: BrokerContext, request: Request, asked: Asked) -> ClientR
         reader = kept[_FETCH] = ConnectionReader(broker)
         if request.is_gone:
             reader.close()
-    reader.apply(asked)
+    try:
+        reader.apply(asked)
+    except Exception as error:
+        reader.fail(error)
+        raise
     return reader
 
 

@@ -105,9 +105,9 @@ class ConnectionReader(ClientReader):
         else:
             outcomes = [(each, self.refused[each]) for each in places if each in self.refused]
             outcomes += [(each, found.get(each) or each.result) for each in places if each not in self.refused]
-        self.found = {}
+        entries, self.found = [each.entry for each, _ in outcomes] if responses.is_old else (), {}
         self.end()
-        responses.respond(members, outcomes, len(places), frame)
+        responses.respond(members, outcomes, len(places), frame, entries)
 
     def dispose(self) -> None:
         super().dispose()

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from odradek.broker.fetching._sessions import INVALID_SESSION_ID
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_WITH_ZSTD, convert_answer, to_convert, withhold
 from odradek.broker.replication.results import EpochEndOffset as Divergence
-from odradek.broker.replication.results import LogReadResult
+from odradek.broker.replication.results import FetchEntry, LogReadResult
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests._fetch.wire import FIRST_ENCODED_VERSION, Frame, Outcome, encode_topics, frame_start
 from odradek.broker.requests.leader_hints import current_leader, endpoints
@@ -87,30 +87,34 @@ class Responses:
         self._copy_bytes = _FOLLOWER_COPY_BYTES if exempt else _CONSUMER_COPY_BYTES
         self.is_old = version < FIRST_VERSION_WITH_ZSTD and replica_id < 0
 
-    def respond(self, members: Sequence[Member], outcomes: list[Any], width: int, frame: Frame | None = None) -> None:
+    def respond(
+        self,
+        members: Sequence[Member],
+        outcomes: list[Any],
+        width: int,
+        frame: Frame | None = None,
+        entries: Sequence[FetchEntry | None] = (),
+    ) -> None:
         """From any thread. The fetch has `width` partitions. What is sent has its own ranges of the records.
 
-        The members are in the same state, so those that get a plain frame get the same one, and together.
+        The members are in the same state, so those that get a plain frame get the same one, and together. A conversion
+        needs the outcomes' `entries`, because their reader may have ended, or begun its next fetch.
         """
         requests: list[Request] = []
         frames: list[bytes] = []
-        body, version = None, self.version
+        body, version, copy_bytes = None, self.version, min(self._copy_bytes, MAX_COPIES_BYTES // (len(members) or 1))
         for member in members:
             request, call, session = member
             try:
                 own = outcomes.copy() if self.is_old else outcomes
-                if self.is_old and self._converts(member, own, width):
+                if self.is_old and self._converts(member, own, entries, width):
                     continue
                 if call is not None and self._is_withheld(call, session, own, width):
                     continue
                 error, session_id, sent = session.settle(own)
                 if error or body is None:
-                    parts = None
-                    if not error and version >= FIRST_ENCODED_VERSION:
-                        parts = encode_topics(
-                            version, sent, min(self._copy_bytes, MAX_COPIES_BYTES // len(members)), frame
-                        )
-                    if parts is None:
+                    is_plain = not error and version >= FIRST_ENCODED_VERSION
+                    if (parts := encode_topics(version, sent, copy_bytes, frame) if is_plain else None) is None:
                         self._send_message(call or plain_call(request, self._broker), error, session_id, sent)
                         continue
                     if len(parts) > 1:
@@ -191,15 +195,17 @@ class Responses:
 
     # -- consumers of old versions -------------------------------------------------------------------------------
 
-    def _converts(self, member: Member, outcomes: list[Outcome], width: int) -> bool:
+    def _converts(
+        self, member: Member, outcomes: list[Outcome], entries: Sequence[FetchEntry | None], width: int
+    ) -> bool:
         """Replace what the consumer cannot have by errors. True if the response follows a conversion of records."""
         (request, quota_call, session), manager = member, self._broker.replica_manager
         answers: dict[int, PartitionData] = {}
         unconverted = []
-        for index, (cached, result) in enumerate(outcomes):
-            if cached.entry is None or result.error:
+        for index, ((cached, result), entry) in enumerate(zip(outcomes, entries, strict=True)):
+            if entry is None or result.error:
                 continue
-            tp, wanted = cached.entry
+            tp, wanted = entry
             answer = answers[index] = _with_own_range(partition_answer(tp, result))
             each = to_convert(
                 answer, tp, self.version, wanted.fetch_offset, manager,

@@ -124,18 +124,20 @@ class SessionReader(ClientReader):
             outcomes.sort(key=_rank)
         if self.refused:
             outcomes[:0] = sorted(self.refused.items(), key=_rank)
-        self.responses.respond(members, outcomes, self.size)
+        entries = [each.entry for each, _ in outcomes] if self.responses.is_old else ()
+        self.responses.respond(members, outcomes, self.size, None, entries)
 
     def settle(self, outcomes: Sequence[tuple[Wanted, LogReadResult]]) -> Settled:
         """From now on the fetcher is taken to know these results. Returns those that it has to hear of.
 
-        They may be those of another session, whose fetch this one has shared. Its own marks then stay.
+        They may be those of another session, whose fetch this one has shared. Its own subscriptions are then marked.
         """
         sent, is_full = [], not self.session_id
         for outcome in outcomes:
             each, result = outcome
             if each.reader is not self:
                 each = self.topics[each.key[self.uses_topic_ids]].wanted[each.key[2]]
+                self.marked[each] = None
             if result.size:
                 if not is_full:  # what has returned records goes to the end, so that it does not starve the others
                     self.last_rank = each.rank = self.last_rank + 1

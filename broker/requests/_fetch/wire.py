@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from odradek.broker.fetching import _rows
 from odradek.broker.fetching._sessions import FINAL_EPOCH, PartitionKey
-from odradek.broker.replication.results import FetchEntry, LogReadResult
+from odradek.broker.replication.results import LogReadResult
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.fetch import FetchRequest
 from odradek.network.protocol.primitives import decode_numbers, decode_unsigned_varint, encode_unsigned_varint
@@ -55,13 +55,10 @@ _START_12: Final = Struct(">ii7xi").pack
 
 
 class Named(Protocol):
-    """A partition of a response. `entry` is None for one that was not read."""
+    """A partition of a response."""
 
     @property
     def key(self) -> PartitionKey: ...
-
-    @property
-    def entry(self) -> FetchEntry | None: ...
 
 
 Outcome = tuple[Named, LogReadResult]

@@ -86,7 +86,8 @@ class Fetched:
             )
             for n, each in enumerate(self.ranges)
         ]
-        Responses(self.broker, version, -1, False).respond([(raw, call, NO_SESSION)], outcomes, len(outcomes))
+        entries = [named.entry for named, _ in outcomes]
+        Responses(self.broker, version, -1, False).respond([(raw, call, NO_SESSION)], outcomes, 2, None, entries)
         for _, result in outcomes:
             result.release()
         return self

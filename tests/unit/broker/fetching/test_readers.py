@@ -8,9 +8,11 @@ import pytest
 
 from odradek.broker.fetching import _bounds
 from odradek.broker.fetching._sessions import NUM_SHARDS
+from odradek.broker.fetching.conversion_queue import run_at_once
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication.waiting._reader import Subscription
 from odradek.log.partition import _newest
+from odradek.log.records.old_formats import iter_entries
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
 from tests.unit.broker.fetching.serving import Link, Server
@@ -126,6 +128,15 @@ def test_a_connection_without_room_reads_everything(server, reads, monkeypatch):
     send(server, second, wait_ms=500)
     server.write(4)
     assert answers(second)[4].records
+
+
+def test_a_connection_without_room_still_gets_its_records_converted(server, monkeypatch):
+    monkeypatch.setattr(_bounds, "MAX_SUBSCRIPTIONS", 0)
+    server.context.run_conversion, link = run_at_once, Link()
+    server.write(0)
+    topics = [FetchTopic(topic="t", partitions=[FetchPartition(partition_max_bytes=1 << 20)])]
+    server.ask((link, FetchRequest(topics=topics), 3))
+    assert [entry.magic for entry in iter_entries(bytes(answers(link)[0].records))] == [1]
 
 
 def test_an_evicted_session_gives_up_its_subscriptions(tmp_path):

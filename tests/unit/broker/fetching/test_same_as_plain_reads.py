@@ -239,7 +239,7 @@ class Events:
 
     def access(self, number, partition):
         """These count from the next fetch on."""
-        self.server.denied = {f"User:{self.random.randrange(30)}"}
+        self.server.denied = {f"User:{self.random.randrange(18)}"}
         self.server.snapshot.topics = {"t": set(range(PARTITIONS - (number == 0)))}
         self.server.snapshot.layout_version += 1
 
