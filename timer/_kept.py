@@ -1,17 +1,18 @@
 """Operations that are kept from one wait to the next, as a fetcher's is.
 
-Such an operation needs no watch keys: whoever changes what it waits for makes it due. It also keeps its entry in the
-timing wheel when it completes. If the entry comes up during a later wait, it moves on to that wait's deadline. So an
-operation that completes a thousand times a second uses the timer only once in each timeout.
+Such an operation is watched by no keys at first. Whoever changes what it waits for makes it *due* for a key, under any
+lock, and checks that key once it holds none. It also keeps its entry in the timing wheel when it completes. If the
+entry comes up during a later wait, it moves on to that wait's deadline. So an operation that completes a thousand times
+a second uses the timer only once in each timeout.
 
-Everything here is lock-free. Only one thread can take an operation out of `waiting`, and that thread completes it.
+Only one thread can take an operation out of `waiting`, which needs no lock, and that thread completes it.
 """
 
 from __future__ import annotations
 
 import logging
-from collections import deque
-from collections.abc import Callable, Hashable, Sequence
+import threading
+from collections.abc import Hashable, Iterable
 from typing import Any, Final
 
 from odradek.timer.purgatory import DelayedOperation, Purgatory
@@ -19,6 +20,7 @@ from odradek.timer.purgatory import DelayedOperation, Purgatory
 logger = logging.getLogger("timer.purgatory")
 
 _NEVER: Final = 1 << 62
+_PURGE_MS: Final = 1_000
 
 
 class KeptOperation(DelayedOperation):
@@ -28,7 +30,7 @@ class KeptOperation(DelayedOperation):
         super().__init__(0)
         self.is_completed = True
         self.purgatory = purgatory
-        self._keys: Sequence[Hashable] = ()
+        self.waits = 0
         self._until_ms = self._timer_ms = _NEVER
 
     @property
@@ -49,13 +51,12 @@ class KeptOperation(DelayedOperation):
         """This is called once for each wait."""
         raise NotImplementedError
 
-    def wait(self, timeout_ms: int, keys: Sequence[Hashable] = ()) -> None:
-        """Begin a wait, which a check of one of the `keys` can end too. The caller then looks once more."""
+    def wait(self, timeout_ms: int) -> None:
+        """Begin a wait. The caller then looks once more."""
         purgatory = self.purgatory
         until_ms = self._until_ms = purgatory.now_ms() + timeout_ms
-        self._keys, self.is_completed = keys, False
-        for key in keys:
-            purgatory.watch(self, key)
+        self.waits += 1
+        self.is_completed = False
         purgatory.waiting[self] = True
         if until_ms < self._timer_ms:
             self._set_timer()
@@ -70,8 +71,6 @@ class KeptOperation(DelayedOperation):
         if not self.purgatory.waiting.pop(self, False):
             return False
         self.is_completed = True
-        if self._keys:
-            self.purgatory.unwatch(self, self._keys)
         self.complete()
         return True
 
@@ -94,46 +93,52 @@ class KeptOperation(DelayedOperation):
 
 
 class KeptPurgatory(Purgatory[DelayedOperation]):
-    """A check of any key also checks the kept operations that are due."""
+    """A check of a key also takes the kept operations that are due for it. One that waits on is due no more."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         self.waiting: dict[KeptOperation, bool] = {}
-        self._due: dict[KeptOperation, None] = {}
-        self._is_check_queued = False
+        self.due: dict[Hashable, dict[KeptOperation, int]] = {}
+        """Each with the number of its wait. Looking for a key is lock-free."""
+        self._due_lock = threading.Lock()
+        self._purged_ms = 0
         super().__init__(*arguments, **options)
         self.now_ms = self.timer.clock.monotonic_ms
 
-    def make_due(self, operation: KeptOperation, actions: deque[Callable[[], object]]) -> None:
-        """The caller may hold any lock, so the check joins the `actions` that are run where none is held."""
-        self._due[operation] = None
-        if not self._is_check_queued:
-            self._is_check_queued = True
-            actions.append(self._check_queued)
-
-    def _check_queued(self) -> None:
-        self._is_check_queued = False
-        if self._due:
-            self.check_due()
-
-    def check_due(self) -> int:
-        """They are taken one by one, so that another thread gets the rest if a disk stops this one."""
-        due, completed = self._due, 0
-        for operation in list(due):
-            if due.pop(operation, True) is None:
-                try:
-                    completed += operation.try_complete()
-                except Exception:
-                    logger.exception("checking a waiting %s failed", self.name)
-        return completed
+    def make_due(self, operation: KeptOperation, key: Hashable) -> None:
+        with self._due_lock:
+            self.due.setdefault(key, {})[operation] = operation.waits
 
     def check_and_complete(self, key: Hashable) -> int:
-        completed = self.check_due() if self._due else 0
+        completed = 0
+        if key in self.due:
+            with self._due_lock:
+                operations = self.due.pop(key, ())
+            completed = self.check(operations)
         return completed + super().check_and_complete(key) if key in self._lists.lists else completed
 
-    def unwatch(self, operation: KeptOperation, keys: Sequence[Hashable]) -> None:
-        with self._lists.lock:
-            for key in keys:
-                self._lists.discard(key, (operation,))
+    def check(self, operations: Iterable[KeptOperation]) -> int:
+        """Returns how many of them this has completed."""
+        completed = 0
+        for operation in operations:
+            try:
+                completed += operation.try_complete()
+            except Exception:
+                logger.exception("checking a waiting %s failed", self.name)
+        return completed
+
+    def step(self, timeout_ms: float | None = 0) -> bool:
+        """It also forgets the waits that have ended while they were due."""
+        advanced = super().step(timeout_ms)
+        if self.due and self.now_ms() >= self._purged_ms + _PURGE_MS:
+            self._purged_ms = self.now_ms()
+            for key in list(self.due):
+                with self._due_lock:
+                    due = self.due.get(key, {})
+                    for each in [each for each, at in due.items() if each.is_completed or each.waits != at]:
+                        del due[each]
+                    if not due:
+                        self.due.pop(key, None)
+        return advanced
 
     @property
     def watched(self) -> int:

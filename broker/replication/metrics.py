@@ -34,6 +34,15 @@ _NO_FAILURE = frozenset(
 )
 
 
+class _Widths:
+    """How many partitions of each topic a reader has. It is counted by identity, which is quick at any size."""
+
+    __slots__ = ("by_topic",)
+
+    def __init__(self, by_topic: Mapping[str, int]) -> None:
+        self.by_topic = by_topic
+
+
 class TopicMeters:
     """The meters of one topic, or, without a topic, of all."""
 
@@ -92,7 +101,7 @@ class ReplicaMetrics:
         self._has_topic = has_topic
         # Lock-free: a deque takes and gives single entries in one step.
         self._appends: deque[tuple[str, int, int, int]] = deque()
-        self._reads: deque[str | tuple[str, int] | frozenset[tuple[str, int]]] = deque()
+        self._reads: deque[str | tuple[str, int] | _Widths] = deque()
         self._sent: deque[tuple[str, int]] = deque()
         self._flush_lock = threading.Lock()
         self.all_topics = TopicMeters(metrics, None)
@@ -146,7 +155,7 @@ class ReplicaMetrics:
         for topic, alike in groupby(map(_FIRST, map(_FIRST, entries))):
             self.fetch_requested(topic, len(list(alike)) * times)
 
-    def all_read(self, widths: frozenset[tuple[str, int]], times: int) -> None:
+    def all_read(self, widths: _Widths, times: int) -> None:
         """So many reads of a reader's partitions, which are counted by topic. As in Kafka, unchanged ones count too."""
         reads = self._reads
         reads.append(widths)
@@ -206,8 +215,8 @@ class ReplicaMetrics:
                 meters.bytes_in.mark(size)
                 meters.messages_in.mark(messages)
         for read, count in reads.items():
-            widths = read if isinstance(read, frozenset) else [(read, 1) if isinstance(read, str) else read]
-            for topic, times in widths:
+            one = (read, 1) if isinstance(read, str) else read
+            for topic, times in one.by_topic.items() if isinstance(one, _Widths) else [one]:
                 for meters in self._both(topic):
                     meters.total_fetch.mark(count * times)
         for topic, size in _totals(sent):

@@ -206,9 +206,8 @@ class Partition:
                 )  # fmt: skip
             self.partition_epoch = state.partition_epoch
             store_history(log, self.replica.take(self._leads(state, log)).history)
-            advanced = self.maybe_advance_high_watermark()
-        if advanced:
-            self.environment.delayed.check_all(self.topic_partition)
+            self.maybe_advance_high_watermark()
+        self.environment.delayed.check_all(self.topic_partition)
         if not self.replica.may_serve and self.environment.compare_with_store is not None:
             self.environment.compare_with_store()
         return not was_leader

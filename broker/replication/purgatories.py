@@ -40,8 +40,8 @@ class DelayedOperations:
         self._has_operations = Watched(self.fetch, self.produce, self.delete_records)
 
     def is_watched(self, key: TopicPartition) -> bool:
-        """Whether `check_all` of a partition has anything to look at. A fetch has its own check queued."""
-        return self._has_operations(key)
+        """Whether `check_all` of a partition has anything to look at."""
+        return key in self.fetch.due or self._has_operations(key)
 
     def add_share_fetch(self, purgatory: Purgatory[DelayedOperation]) -> None:
         """Check this one too from now on. A broker has it only once it has had a share consumer."""
@@ -76,9 +76,7 @@ class DelayedOperations:
     def check_fetches_of(self, follower: Hashable) -> None:
         """After this broker has come to lead more that the follower has."""
         self.fetch.check_and_complete(follower)
-        for operation in list(self.fetch.waiting):
-            if operation.owner == follower:
-                operation.try_complete()
+        self.fetch.check([each for each in list(self.fetch.waiting) if each.owner == follower])
 
     def shutdown(self) -> None:
         """Stop the timers; what still waits is not completed."""

@@ -366,7 +366,7 @@ class ReplicaManager:
         The wait also ends when a partition of a `standby` wakes; reading it is left to the callback. `earlier` has no
         effect.
         """
-        SingleFetch(self, self._action_queue, params, entries, callback, standby).fetch()
+        SingleFetch(self, params, entries, callback, standby).fetch()
 
     def expect_followers(self, partitions: Sequence[Partition]) -> None:
         """This broker leads `partitions` anew: the waits of their followers end, whose next fetch begins with them."""

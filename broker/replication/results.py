@@ -53,6 +53,7 @@ class FetchParams:
 
     __slots__ = (
         "client",
+        "copy_bytes",
         "hard_max_bytes",
         "isolation",
         "max_bytes",
@@ -62,7 +63,6 @@ class FetchParams:
         "reader",
         "replica_epoch",
         "replica_id",
-        "takes_bytes",
         "version",
     )
 
@@ -90,8 +90,8 @@ class FetchParams:
         self.hard_max_bytes = version <= 2
         self.reader = isolation * 2 + self.only_leader
         """Equal for fetches that may see the same."""
-        self.takes_bytes = False
-        """Whether a result may have its records as bytes."""
+        self.copy_bytes = 0
+        """The results may have this many of their records as bytes, instead of ranges."""
 
     @property
     def is_from_follower(self) -> bool:

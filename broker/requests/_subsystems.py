@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 class Storage:
     replica_manager: ReplicaManager
     role_changes: RoleChanges
-    fetch_manager: Bounds
+    fetch_bounds: Bounds
     fetch_max_bytes: int
 
 

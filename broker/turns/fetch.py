@@ -38,7 +38,7 @@ class FetchGroups:
     def handle(self, requests: list[Request]) -> list[Request]:
         """Declines requests for very many partitions, and those whose records may need down-conversion."""
         broker = self._broker
-        snapshot, size_of = broker.metadata_cache.snapshot, broker.fetch_manager.size_of
+        snapshot, size_of = broker.metadata_cache.snapshot, broker.fetch_bounds.size_of
         names = snapshot.topic_names
         alike: dict[tuple[int, bytes, bytes], Asked] | None = {} if len(requests) > 1 else None
         accepted: list[tuple[Request, Parsed]] = []

@@ -19,7 +19,7 @@ ANYTHING: Final = 2
 
 
 class Watcher(Protocol):
-    """Its methods are called under any locks, so they take none."""
+    """Its methods are called under any locks, so they wait for nothing."""
 
     def mark(self) -> None:
         """The watch has ended, and a read may now find records or an error."""

@@ -95,7 +95,7 @@ class StalledReplicas:
         """A stuck thread may have owed checks to other partitions, and a directory that is back has news."""
         for partition in self._partitions.online():
             partition.changes.announce()
-        self._delayed.fetch.check_due()
+        self._delayed.fetch.check(list(self._delayed.fetch.waiting))
         for partition in self._partitions.online():
             if self._delayed.is_watched(partition.topic_partition):
                 self._delayed.fetch.check_and_complete(partition.topic_partition)

@@ -62,7 +62,7 @@ def read_entries(
     now = manager.clock.wall_ms() if is_follower else 0
     limit = params.max_bytes - read_before if params.max_bytes > read_before else 0
     min_one_message = not params.hard_max_bytes and not read_before
-    slots = manager.partitions.slots
+    slots, copy_bytes = manager.partitions.slots, params.copy_bytes - read_before
     results: Results = []
     moved: list[TopicPartition] = []
     disks = manager.partitions.availability.disks
@@ -80,7 +80,7 @@ def read_entries(
             if result is None:
                 max_bytes = data.max_bytes if data.max_bytes < limit else limit
                 result = partition_reads.read_records(
-                    partition, params, data, max_bytes, min_one_message, now, is_progress, moved, defers
+                    partition, params, data, max_bytes, min_one_message, now, is_progress, moved, defers, copy_bytes
                 )
         except Exception as error:
             result = _failure(manager, tp, params, data, error)
@@ -88,7 +88,7 @@ def read_entries(
             if is_follower and manager.traffic.holds_back(params, tp):
                 result.release()
             else:
-                min_one_message = False
+                min_one_message, copy_bytes = False, copy_bytes - size
                 limit = limit - size if limit > size else 0
         elif type(result) is ColdRead:
             _check_moved(manager, moved)

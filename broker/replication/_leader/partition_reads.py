@@ -57,12 +57,13 @@ def read_records(
     is_progress: bool,
     moved: list[TopicPartition] | None = None,
     defers: bool = False,
+    copy_bytes: int = 0,
 ) -> LogReadResult:
     """Read up to `max_bytes` for a fetch; a follower's progress is noted unless the answer diverges.
 
     `moved` is `to_check` of `update_follower`.
     Below the local log start offset the result may be an `AwaitedRead`. Raises `ApiError` or a log error.
-    One that `defers` returns a `ColdRead` if the records have to be checked first.
+    One that `defers` returns a `ColdRead` if the records have to be checked first. Up to `copy_bytes` may be bytes.
     """
     _, offset, follower_start, _, leader_epoch, last_fetched_epoch = data
     isolation, unlocked = params.isolation, None
@@ -88,7 +89,7 @@ def read_records(
                 result.basis = partition
                 if isolation is _TXN_COMMITTED:
                     result.aborted_transactions = []
-            elif params.takes_bytes and (kept := _from_newest(log, offset, isolation, max_bytes, result)):
+            elif copy_bytes > 0 and (kept := _from_newest(log, offset, isolation, min(max_bytes, copy_bytes), result)):
                 place = kept
             else:
                 size = max_bytes if max_bytes > 0 else 0

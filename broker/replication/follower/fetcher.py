@@ -387,8 +387,9 @@ class ReplicaFetcher:
             log = partition.log or log
             if mark != (before := log.high_watermark) and log.update_high_watermark(mark) != before:
                 self._moved_high_watermarks.append(tp)
-            if has_new_start := start > log.start.deleted_below:
+            if start > log.start.deleted_below:
                 log.maybe_increment_log_start_offset(start, "leader offset increment")
+        has_new_start = log.start.offset != self._wanted.partitions[tp].log_start_offset
         lag = mark - next_offset if mark > next_offset else 0
         if answer.records or has_new_start or lag != state.lag or state.delay_until_ms:
             state.fetch_offset, state.lag, state.last_fetched_epoch, state.delay_until_ms = next_offset, lag, epoch, 0

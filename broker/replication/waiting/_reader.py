@@ -10,13 +10,14 @@ or completes that fetch changes it. Other threads mark, watch and look, all in s
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication._leader.fetch_reads import Callback, PausedFetch, Replicas, Results, read_entries
 from odradek.broker.replication._replica.remote_tier import AwaitedRead, RemoteTier, remote_tier_of
+from odradek.broker.replication.metrics import _Widths as Widths
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
 from odradek.broker.replication.waiting._downloads import choose_downloads
@@ -29,7 +30,6 @@ from odradek.timer._kept import KeptOperation
 
 if TYPE_CHECKING:
     from odradek.broker.replication._leader.replica_selector import ReplicaSelector
-    from odradek.broker.replication.waiting.action_queue import ActionQueue
 
 _LOG_END: Final = FetchIsolation.LOG_END
 
@@ -63,8 +63,8 @@ class Subscription:
         reader = self.reader
         reader.marked[self] = None
         reader.stirs += 1
-        if not reader.is_completed:
-            reader.purgatory.make_due(reader, reader.actions)
+        if not reader.is_completed and (entry := self.entry) is not None:
+            reader.purgatory.make_due(reader, entry[0])
 
     def note(self) -> None:
         self.reader.marked[self] = None
@@ -95,19 +95,18 @@ class Reader(KeptOperation, Generic[S]):
 
     params: FetchParams
 
-    def __init__(self, manager: Manager, actions: ActionQueue) -> None:
+    def __init__(self, manager: Manager) -> None:
         super().__init__(manager.delayed.fetch)
         self.manager = manager
-        self.actions = actions.actions
         self.marked: dict[S, None] = {}
         self.stirs = 0
         """It grows with each mark that may end a wait."""
         self.found: dict[S, LogReadResult] = {}
         """The results that no response has reported yet."""
-        self.widths: frozenset[tuple[str, int]] | None = None
+        self.widths: Widths | None = None
         """The partitions that it may read, as the metrics count them. None if there are none."""
         self.fetched_ms = 0
-        self._awaited: Sequence[AwaitedRead] = ()
+        self._awaited: Sequence[tuple[TopicPartition, AwaitedRead]] = ()
         self._ends_when_awaited = False
         self._requests = 1
 
@@ -206,7 +205,7 @@ class Reader(KeptOperation, Generic[S]):
         else:
             for _, result in results if size else ():
                 result.release()
-            self._wait(wait_ms, results, stirs if is_at_rest else -1)
+            self._wait(wait_ms, stirs if is_at_rest else -1)
 
     def _let_rest(self, subscription: S, tp: TopicPartition, partition: Partition, is_progress: bool) -> None:
         """A follower has everything. Its fetches leave the partition out once it is noted as a member of the ISR."""
@@ -230,7 +229,7 @@ class Reader(KeptOperation, Generic[S]):
         remote_ms = remote_tier_of(self.manager.remote_tier).max_wait_ms
         wait_ms = min(wait_ms, remote_ms) if size or is_urgent else remote_ms
         if wait_ms > 0:
-            self._awaited = awaited
+            self._awaited = [(tp, read) for tp, read in results if type(read) is AwaitedRead and read in awaited]
         else:
             for read in awaited:
                 read.request()
@@ -238,13 +237,13 @@ class Reader(KeptOperation, Generic[S]):
 
     # -- waiting -----------------------------------------------------------------------------------------------------
 
-    def _wait(self, wait_ms: int, results: Results, stirs: int) -> None:
+    def _wait(self, wait_ms: int, stirs: int) -> None:
         """Once it waits, another thread may complete it. It is looked at again unless it still has these `stirs`."""
         replica_id, awaited = self.params.replica_id, self.manager.awaited
         ends_when_awaited = self._ends_when_awaited = replica_id >= 0 and not awaited.is_awaited(replica_id)
         if replica_id >= 0 and not ends_when_awaited:
             wait_ms = min(wait_ms, awaited.short_wait_ms(replica_id))
-        self.wait(wait_ms, [tp for tp, result in results if type(result) is AwaitedRead] if self._awaited else ())
+        self.wait(wait_ms)
         if self.stirs != stirs or (ends_when_awaited and awaited.is_awaited(replica_id)):
             self.try_complete()
 
@@ -252,8 +251,11 @@ class Reader(KeptOperation, Generic[S]):
         """A failed download does not end the wait, or the client would ask again at once."""
         if self._ends_when_awaited and self.manager.awaited.is_awaited(self.params.replica_id):
             return True
-        if self._awaited and any([read.request() for read in self._awaited]):  # noqa: C419  (each starts a download)
-            return True
+        if awaited := self._awaited:
+            for tp, _ in awaited:
+                self.purgatory.make_due(self, tp)  # the end of a download checks its partition
+            if any([read.request() for _, read in awaited]):  # noqa: C419  (each starts its next download)
+                return True
         places = []
         for each in list(self.marked):
             if (entry := each.entry) is not None:
@@ -274,26 +276,20 @@ class SingleFetch(Reader[Subscription]):
     """The reader of `ReplicaManager.fetch_messages`, which gives every result to a callback."""
 
     def __init__(
-        self,
-        manager: Manager,
-        actions: ActionQueue,
-        params: FetchParams,
-        entries: Sequence[FetchEntry],
-        then: Callback,
-        standby: Any,
+        self, manager: Manager, params: FetchParams, entries: Sequence[FetchEntry], then: Callback, standby: Any
     ) -> None:
-        super().__init__(manager, actions)
+        super().__init__(manager)
         self.params, self._then, self._standby = params, then, standby
         if entries or standby is not None:
-            self.widths = frozenset(Counter(tp.topic for tp, _ in entries).items())
+            self.widths = Widths(Counter(tp.topic for tp, _ in entries))
         self._entries = {Subscription(self, rank): entry for rank, entry in enumerate(entries)}
         for each, entry in self._entries.items():
             each.entry, self.marked[each] = entry, None
 
-    def wait(self, timeout_ms: int, keys: Sequence[Hashable] = ()) -> None:
-        super().wait(timeout_ms, keys)
+    def wait(self, timeout_ms: int) -> None:
+        super().wait(timeout_ms)
         if self._standby is not None:
-            self._standby.wait(self, lambda *_: self.purgatory.make_due(self, self.actions))
+            self._standby.wait(self, self.purgatory.make_due)
             self.try_complete()
 
     def is_ready(self) -> bool:

@@ -63,7 +63,7 @@ def serve(
             client = _client_of(request, asked) if selects else None
             denied = _denied(broker, request, asked, session) if checks and not is_broker else NO_TOPICS
             member, key = (request, call, session or NO_SESSION), None
-            if equal is not None and not is_follower and equal[asked] > 1:
+            if equal is not None and not is_follower and equal[asked] > 1 and (session is None or session.is_small):
                 key = asked, limit, client, denied, session and session.state()
                 if (first := first_of.get(key)) is not None:
                     first.members.append(member)
@@ -108,7 +108,7 @@ def _session_of(
     broker: BrokerContext, asked: Asked, session_id: int, epoch: int, snapshot: MetadataSnapshot
 ) -> SessionReader | ErrorCode | None:
     """The session's reader, which has followed the request's changes. None for a request that ends its session."""
-    sessions, uses_topic_ids = broker.fetch_manager.sessions, asked.version >= 13
+    sessions, uses_topic_ids = broker.fetch_bounds.sessions, asked.version >= 13
     reader: SessionReader | ErrorCode
     if epoch in (INITIAL_EPOCH, FINAL_EPOCH):
         sessions.remove(session_id)

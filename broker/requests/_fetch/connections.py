@@ -44,7 +44,7 @@ class ConnectionReader(ClientReader):
         return False
 
     def apply(self, asked: Asked) -> None:
-        """As in Kafka, a partition that is named twice keeps its first place."""
+        """As in Kafka, a partition that is named twice keeps its first place and its last row."""
         is_old, order, runs = asked.version < _rows.ROW_VERSION, [], []
         for name, topic_id, block in asked.topics:
             if (topic := self.topics.get((name, topic_id))) is None:
@@ -64,13 +64,16 @@ class ConnectionReader(ClientReader):
         if len(places) < len(order):
             places = self._places = dict(zip(places, count()))
             runs = [(each.topic, 1) for each in places]
+            for name, topic_id, block in asked.topics:
+                for row in _rows.split(block, is_old):
+                    self._put_row(self.topics[name, topic_id], row, is_old)
         self._runs = runs
         if len(places) < self.size:
             for each in [each for each in self.all_wanted() if each not in places]:
                 self.drop(each)
         if self.size != self._counted:
             self._counted = self.size
-            if not self.broker.fetch_manager.resize(self, self.size):
+            if not self.broker.fetch_bounds.resize(self, self.size):
                 self.close()
 
     def _put_row(self, topic: Topic, row: bytes, is_old: bool) -> Wanted:
@@ -112,4 +115,4 @@ class ConnectionReader(ClientReader):
     def dispose(self) -> None:
         super().dispose()
         self._places, self._runs = {}, []
-        self.broker.fetch_manager.resize(self, 0)
+        self.broker.fetch_bounds.resize(self, 0)

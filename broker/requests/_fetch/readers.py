@@ -7,6 +7,7 @@ from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.fetching._sessions import PartitionKey
+from odradek.broker.replication.metrics import _Widths as Widths
 from odradek.broker.replication.results import (
     FUTURE_REPLICA_ID,
     ClientMetadata,
@@ -89,7 +90,7 @@ class ClientReader(Reader[Wanted]):
     responses: Responses
 
     def __init__(self, broker: BrokerContext) -> None:
-        super().__init__(broker.replica_manager, broker.action_queue)
+        super().__init__(broker.replica_manager)
         self.broker = broker
         self.topics: dict[Any, Topic] = {}
         self.size = 0
@@ -118,7 +119,7 @@ class ClientReader(Reader[Wanted]):
         self._asked, self.is_broker = given, is_broker
         params = self.params = params_of(asked, limit, client or ANY_CLIENT)
         self.responses = Responses(self.broker, params.version, params.replica_id, is_broker)
-        params.takes_bytes = not self.responses.is_old
+        params.copy_bytes = 0 if self.responses.is_old else self.responses.copy_bytes
         identity = params.version, params.replica_id, params.replica_epoch, params.isolation, client, is_broker
         if identity != self._identity:
             self._identity, self._judged = identity, None
@@ -165,7 +166,7 @@ class ClientReader(Reader[Wanted]):
                 self._admit_topic(topic, known)
             if name is not None and topic.readable:
                 widths[name] += topic.readable
-        self.widths = frozenset(widths.items()) or None
+        self.widths = Widths(widths) if widths else None
 
     def _admit_topic(self, topic: Topic, known: Container[int] | None) -> None:
         if topic.name is None:

@@ -77,14 +77,14 @@ Member = tuple[Request, Call[Any] | None, Session]
 class Responses:
     """Responds to the fetches of one reader. `exempt` is a broker of the cluster."""
 
-    __slots__ = ("_broker", "_copy_bytes", "exempt", "is_old", "replica_id", "version")
+    __slots__ = ("_broker", "copy_bytes", "exempt", "is_old", "replica_id", "version")
 
     def __init__(self, broker: BrokerContext, version: int, replica_id: int, exempt: bool) -> None:
         self._broker = broker
         self.version = version
         self.replica_id = replica_id
         self.exempt = exempt
-        self._copy_bytes = _FOLLOWER_COPY_BYTES if exempt else _CONSUMER_COPY_BYTES
+        self.copy_bytes = _FOLLOWER_COPY_BYTES if exempt else _CONSUMER_COPY_BYTES
         self.is_old = version < FIRST_VERSION_WITH_ZSTD and replica_id < 0
 
     def respond(
@@ -102,7 +102,7 @@ class Responses:
         """
         requests: list[Request] = []
         frames: list[bytes] = []
-        body, version, copy_bytes = None, self.version, min(self._copy_bytes, MAX_COPIES_BYTES // (len(members) or 1))
+        body, version, copy_bytes = None, self.version, min(self.copy_bytes, MAX_COPIES_BYTES // (len(members) or 1))
         for member in members:
             request, call, session = member
             try:

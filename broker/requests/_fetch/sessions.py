@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
 
 _NONE: Final = ErrorCode.NONE
+_MAX_COMPARED: Final = 128
 _STATE: Final = attrgetter("key", "data", "high_watermark", "log_start_offset")
 _WANTED: Final = attrgetter("wanted")
 _RANK: Final = attrgetter("rank")
@@ -89,6 +90,8 @@ class SessionReader(ClientReader):
         """Follow a request. `names` may now have a topic whose id was unknown."""
         is_old, is_follower = asked.version < _rows.ROW_VERSION, asked.replica_id >= 0
         for name, topic_id, rows in asked.topics:
+            if not rows:
+                continue
             topic = self.topics.get(topic_id if self.uses_topic_ids else name) or self._topic(name, topic_id)
             for number, epoch, offset, last_epoch, start, most in _rows.unpack(rows, is_old):
                 if is_follower and (known := topic.wanted.get(number)) and known.data[4] != epoch:
@@ -112,6 +115,11 @@ class SessionReader(ClientReader):
                 for each in topic.wanted.values():
                     each.key = each.key._replace(topic=name)
         self._has_unnamed = any(topic.name is None for topic in unnamed)
+
+    @property
+    def is_small(self) -> bool:
+        """Beyond this, comparing its `state` costs more than a fetch of its own."""
+        return self.size <= _MAX_COMPARED
 
     def state(self) -> tuple[Any, ...]:
         """Sessions with equal states get the same response to the same request."""
@@ -155,8 +163,8 @@ class SessionReader(ClientReader):
         if self.found:
             self.found = {}
         if is_full:
-            sessions: SessionCache[Session] = self.broker.fetch_manager.sessions
-            if not sessions.add(self.is_broker, self.size, partial(Session, self)):
+            sessions: SessionCache[Session] = self.broker.fetch_bounds.sessions
+            if not self.size or not sessions.add(self.is_broker, self.size, partial(Session, self)):
                 self.close()
         self.end()
         if self._is_overtaken:

@@ -86,7 +86,8 @@ def test_a_fetch_that_raises_on_a_reader_thread_gets_an_error_and_keeps_no_file(
 
         site.patch(owner, name, fail_once)
         response = site.ask(1, wire.fetch_request(TP.topic, 1), 11)
-        assert response.responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
+        answer = response if owner is Responses else response.responses[0].partitions[0]
+        assert answer.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
         assert owner is fetch_reads or [result.records for result in failed[0]] == [None]
 
 

@@ -41,7 +41,7 @@ class Server(LeadingBroker):
             metadata_cache=SimpleNamespace(
                 snapshot=self.snapshot, broker_node=lambda *_: None, partition_state=lambda *_: None
             ),
-            fetch_manager=self.bounds,
+            fetch_bounds=self.bounds,
             fetch_max_bytes=1 << 20,
             replica_manager=self.manager,
             action_queue=self.manager._action_queue,

@@ -13,6 +13,8 @@ from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication.waiting._reader import Subscription
 from odradek.log.partition import _newest
 from odradek.log.records.old_formats import iter_entries
+from odradek.log.records.validation import AppendOrigin
+from odradek.network.protocol._file_range import is_file_range
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
 from tests.unit.broker.fetching.serving import Link, Server
@@ -82,8 +84,40 @@ def test_a_waiting_fetch_reports_a_start_that_has_moved(server):
 def test_a_partition_that_is_named_twice_is_answered_once(server):
     link = Link()
     server.write(1)
-    send(server, link, [(1, 1), (2, 0), (1, 0)])
-    assert [(each.partition_index, bool(each.records)) for each in answers(link)] == [(1, True), (2, False)]
+    for _ in range(3):
+        send(server, link, [(1, 1), (2, 0), (1, 0)])
+        assert [(each.partition_index, bool(each.records)) for each in answers(link)] == [(1, True), (2, False)]
+
+
+def test_a_change_wakes_nobody_before_its_own_partition_is_checked(server):
+    """Another thread would otherwise wait for the lock that the change still holds."""
+    link, partition = Link(), server.at(0)
+    send(server, link, wait_ms=500)
+    with partition.lock:
+        partition.append_as_leader(batch(b"x"), AppendOrigin.CLIENT, 1)
+        server.settle()
+        server.delayed.check_all(server.at(1).topic_partition)
+        assert not link.said
+    server.delayed.check_all(partition.topic_partition)
+    assert answers(link)[0].records
+
+
+def test_a_wait_that_ends_while_it_is_due_is_forgotten(server):
+    send(server, Link(), wait_ms=500)
+    server.at(0).changes.announce()
+    assert server.delayed.fetch.due
+    server.pass_time(2_000)
+    assert not server.delayed.fetch.due
+
+
+def test_requests_without_partitions_keep_nothing(server):
+    link = Link()
+    send(server, link, {}, (0, 0))
+    assert (link.said.pop().session_id, server.sessions.num_sessions) == (0, 0)
+    send(server, link, session=(0, 0))
+    session_id, topics = link.said.pop().session_id, [FetchTopic(topic_id=b"?" * 16)]
+    server.ask((link, FetchRequest(session_id=session_id, session_epoch=1, topics=topics), 17))
+    assert list(server.sessions.get(session_id).reader.topics) == [TOPIC_ID]
 
 
 def test_abandoned_sessions_cost_one_append(server):
@@ -240,6 +274,15 @@ class TestNewestBytes:
     def test_none_are_kept_without_a_reader(self, server):
         server.write(0)
         assert server.at(0).changes.newest is None
+
+    def test_a_response_holds_no_more_of_them_than_it_may_copy(self, server):
+        link, copies = Link(), []
+        send(server, link)
+        for number in range(PARTITIONS):
+            server.write(number, batch(bytes(30_000)))
+        link.respond = lambda _, __, parts: copies.extend(len(each) for each in parts if not is_file_range(each))
+        send(server, link)
+        assert 100_000 < sum(copies) < 132_000
 
     def test_they_are_bounded(self, server, monkeypatch):
         monkeypatch.setattr(_newest, "MAX_LOGS", 3)

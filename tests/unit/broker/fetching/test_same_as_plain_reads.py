@@ -184,7 +184,9 @@ class Events:
         if (partition := self.server.at(number)) is None or (not partition.is_leader and self.random.random() < 0.3):
             self._assign(number, 1)
         else:
-            self.random.choice(kinds)(number, partition)
+            (kind := self.random.choice(kinds))(number, partition)
+            if kind in (self.follow, self.delete_records, self.retain, self.roll):  # these end no wait by themselves
+                self.server.delayed.check_all(partition.topic_partition)
         self.server.settle()
 
     def _assign(self, number, leader):

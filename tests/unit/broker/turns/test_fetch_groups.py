@@ -4,7 +4,6 @@ import pytest
 
 from odradek._compat.fetch_shapes import FetchShape
 from odradek.broker.api.fetch import consumer_params, respond_to_consumer
-from odradek.broker.fetching.fetch_contexts import SessionlessContext
 from odradek.broker.fetching.fetch_session import PartitionKey
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication.results import FetchPartitionData
@@ -198,5 +197,6 @@ def test_the_functions_for_a_consumer_of_one_partition_still_serve_it(broker, to
     key, wanted = PartitionKey(topic, bytes(16), 0), FetchPartitionData(bytes(16), 0, -1, 1000, -1)
     params = consumer_params(shape.message, shape.version, 1000)
     ((tp, result),) = broker.context.replica_manager.read_from_log(params, [(TopicPartition(topic, 0), wanted)], False)
-    respond_to_consumer(call_of(requests[0], broker.context), SessionlessContext([(key, wanted)]), key, tp, result)
+    context = broker.context.fetch_manager.context(shape.version, 0, -1, False, [(key, wanted)], (), None)
+    respond_to_consumer(call_of(requests[0], broker.context), context, key, tp, result)
     assert (params.max_bytes, counts(clients[0].response())) == (1000, {0: 1})
