@@ -26,10 +26,12 @@ _PURGE_MS: Final = 1_000
 class KeptOperation(DelayedOperation):
     """`is_completed` is true whenever it does not wait. A wait may end early, if a check of the last one comes late."""
 
-    def __init__(self, purgatory: KeptPurgatory) -> None:
+    purgatory: KeptPurgatory
+    """That of its last wait."""
+
+    def __init__(self) -> None:
         super().__init__(0)
         self.is_completed = True
-        self.purgatory = purgatory
         self.waits = 0
         self._until_ms = self._timer_ms = _NEVER
 
@@ -51,9 +53,9 @@ class KeptOperation(DelayedOperation):
         """This is called once for each wait."""
         raise NotImplementedError
 
-    def wait(self, timeout_ms: int) -> None:
+    def wait(self, purgatory: KeptPurgatory, timeout_ms: int) -> None:
         """Begin a wait. The caller then looks once more."""
-        purgatory = self.purgatory
+        self.purgatory = purgatory
         until_ms = self._until_ms = purgatory.now_ms() + timeout_ms
         self.waits += 1
         self.is_completed = False

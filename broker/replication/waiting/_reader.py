@@ -26,7 +26,7 @@ from odradek.log.partition._changes import UNWATCHED
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._kept import KeptOperation
+from odradek.timer._kept import KeptOperation, KeptPurgatory
 
 if TYPE_CHECKING:
     from odradek.broker.replication._leader.replica_selector import ReplicaSelector
@@ -96,7 +96,7 @@ class Reader(KeptOperation, Generic[S]):
     params: FetchParams
 
     def __init__(self, manager: Manager) -> None:
-        super().__init__(manager.delayed.fetch)
+        super().__init__()
         self.manager = manager
         self.marked: dict[S, None] = {}
         self.stirs = 0
@@ -243,7 +243,7 @@ class Reader(KeptOperation, Generic[S]):
         ends_when_awaited = self._ends_when_awaited = replica_id >= 0 and not awaited.is_awaited(replica_id)
         if replica_id >= 0 and not ends_when_awaited:
             wait_ms = min(wait_ms, awaited.short_wait_ms(replica_id))
-        self.wait(wait_ms)
+        self.wait(self.manager.delayed.fetch, wait_ms)
         if self.stirs != stirs or (ends_when_awaited and awaited.is_awaited(replica_id)):
             self.try_complete()
 
@@ -286,8 +286,8 @@ class SingleFetch(Reader[Subscription]):
         for each, entry in self._entries.items():
             each.entry, self.marked[each] = entry, None
 
-    def wait(self, timeout_ms: int) -> None:
-        super().wait(timeout_ms)
+    def wait(self, purgatory: KeptPurgatory, timeout_ms: int) -> None:
+        super().wait(purgatory, timeout_ms)
         if self._standby is not None:
             self._standby.wait(self, self.purgatory.make_due)
             self.try_complete()

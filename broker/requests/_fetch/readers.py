@@ -201,7 +201,7 @@ class ClientReader(Reader[Wanted]):
         self._fail(members, error)
 
     def _fail(self, members: list[Member], error: Exception) -> None:
-        self.purgatory.waiting.pop(self, None)
+        self.manager.delayed.fetch.waiting.pop(self, None)
         self.close()
         self.end()
         for request, _, session in members:
