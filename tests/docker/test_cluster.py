@@ -249,7 +249,10 @@ def test_the_image_in_place_of_another(docker: Engine) -> None:
     size, base = map(
         int, docker.run("docker", "image", "inspect", "--format={{.Size}}", image, JAVA_TAG).stdout.split()
     )
-    assert size - base < 60_000_000
+    count = "find /usr/lib/python3* -name '*.pyc' -exec cat {} + | wc -c"
+    standard_library = int(docker.run("docker", "run", "--rm", "--entrypoint=sh", image, "-c", count).stdout)
+    assert 0 < standard_library < 12_000_000
+    assert size - base - standard_library < 60_000_000
     volume = f"--volume={name}:/bitnami/kafka"
 
     def inside(script: str) -> str:
