@@ -10,6 +10,7 @@ _REWORDED = {
     r"or use --if-not-exists to keep the existing topic": "or remove the topic first with delete_topic() or reset()",
     r"start more brokers, or use a smaller --replication-factor": "use more brokers, or a smaller replication_factor",
     r"first port with --port": "first port with port=, or free ports with port=0",
+    r"choose another --port": "choose another port with port=, or free ports with port=0",
     r"--port (\d+) is too high": r"port=\1 is too high",
     r"--data-dir (.*) cannot be written": r"data_dir \1 cannot be written",
     r"with --brokers (\d+)": r"with brokers=\1",

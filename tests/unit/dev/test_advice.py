@@ -1,9 +1,13 @@
 """The errors of the Python API name its arguments, not the flags of commands."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from odradek._calls.advice import for_python
+from odradek.cli._services import dev
 from odradek.client.cures import CURES, describe
+from odradek.client.errors import CommandError
 from odradek.network.protocol.errors import ErrorCode
 
 
@@ -18,3 +22,12 @@ def test_no_cure_names_a_flag_or_a_command(code):
 def test_the_rest_of_a_cure_and_the_users_words_stay():
     assert "need offsets.topic.replication.factor=1" in for_python(describe(ErrorCode.COORDINATOR_NOT_AVAILABLE, None))
     assert for_python("topic --if-not-exists: no leader") == "topic --if-not-exists: no leader"
+
+
+def test_a_port_that_a_dev_cluster_has(monkeypatch):
+    other = SimpleNamespace(directory=None, ports=[9092], bootstrap="127.0.0.1:9092")
+    monkeypatch.setattr(dev, "running_clusters", lambda: [other])
+    monkeypatch.setattr(dev, "is_listening", lambda host, port: True)
+    with pytest.raises(CommandError) as refusal:
+        dev._refuse_a_second(range(9092, 9093), None)
+    assert for_python(str(refusal.value)).endswith("or choose another port with port=, or free ports with port=0")
