@@ -94,8 +94,8 @@ services:
           grep -qsE ':0885 0+:0000 0A' /proc/net/tcp /proc/net/tcp6 && touch /dev/shm/listened
       interval: 1s
       timeout: 90s
-      start_period: 5m
-      retries: 2
+      # Not a start_period, within which Docker 25 and later check only every five seconds.
+      retries: 300
 
   broker-0:
     <<: *broker

@@ -30,7 +30,7 @@ check_url() {
     [[ $response =~ ^HTTP/1\.[01]\ 200\  ]] || fail "$1 is not ready: ${response##*$'\n'}"
 }
 
-# An ApiVersions request of version 0. Its correlation id is the first part of the response that is not a zero byte.
+# An ApiVersions request of version 0. Bash skips zero bytes, so it reads one byte of the response's size.
 check_listener() {
     {
         exec 3<>"/dev/tcp/$1/$2" &&

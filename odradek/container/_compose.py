@@ -15,6 +15,8 @@ FOLDER = "/etc/odradek/compose"
 _FILE = "docker/server.properties"
 _OF_ONE_BROKER = ("broker.id", "node.id", "advertised.listeners")
 _ASSIGNMENT = re.compile(rf"^[ \t]*(?:export[ \t]+)?({names.PREFIX}\w+)[ \t]*=(.*)$", re.MULTILINE)
+_LITERAL = re.compile(r"""(["']?)([^"'$\\]*?)\1(?:\s+#.*)?""")
+"""A value without the escapes and variables that only Compose can resolve."""
 
 
 def apply_settings(plan: Plan) -> None:
@@ -42,11 +44,14 @@ def _note_lost_variables(plan: Plan, folder: Path) -> None:
     preset = set(re.findall(rf"^ +({names.PREFIX}\w+):", services, re.MULTILINE))
     for name, written in dict(_ASSIGNMENT.findall(_text(folder / ".env"))).items():
         value, key = plan.environment.get(name), names.key_of(name)
-        if value is None:
-            plan.notes.append(f"warning: {name} in docker/.env has no effect until `docker compose up` is run again")
-        elif name in preset and value != written.strip():
+        literal = _LITERAL.fullmatch(written.strip())
+        if value is not None and (literal[2] == value if literal else name not in preset):
+            continue
+        if value is not None and name in preset:
             remedy = "each broker has its own" if key in _OF_ONE_BROKER else f"set {key} in {_FILE}"
             plan.notes.append(f"warning: {name} in docker/.env has no effect, because a Compose file sets it; {remedy}")
+        else:
+            plan.notes.append(f"warning: {name} in docker/.env has no effect until `docker compose up` is run again")
 
 
 def _text(path: Path) -> str:

@@ -47,3 +47,21 @@ def test_a_variable_is_honoured_or_named(plan):
     assert "KAFKA_MIN_INSYNC_REPLICAS in docker/.env has no effect" in preset
     assert preset.endswith("set min.insync.replicas in docker/server.properties")
     assert "KAFKA_LATE in docker/.env has no effect until" in late
+
+
+@pytest.mark.parametrize("written", ["2", '"2"', "'2'\r", "2  # as before", '"2" # as before'])
+def test_a_variable_that_is_in_effect_causes_no_warning(plan, written):
+    assert plan(lines=f"KAFKA_MIN_INSYNC_REPLICAS={written}\n").notes == []
+
+
+def test_a_changed_variable_is_named_after_a_mere_restart(plan):
+    assert plan(lines="KAFKA_NUM_PARTITIONS=6\n", KAFKA_NUM_PARTITIONS="3").notes == [
+        "warning: KAFKA_NUM_PARTITIONS in docker/.env has no effect until `docker compose up` is run again"
+    ]
+
+
+@pytest.mark.parametrize("file", ["docker-compose.yml", "docker-compose.kafka.yml"])
+def test_zookeeper_is_checked_every_second_from_its_start(file):
+    """Within a start period, Docker 25 and later check only every five seconds."""
+    check = services(file)["zookeeper"]["healthcheck"]
+    assert (check["interval"], check["retries"], "start_period" in check) == ("1s", 300, False)
