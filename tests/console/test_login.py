@@ -186,6 +186,20 @@ def test_a_record_is_produced_as_the_user(
     expect(page.get_by_text(outcome)).to_be_visible()
 
 
+def test_a_topics_page_asks_once_for_records_that_are_denied(guarded_visit: Visit, guarded: Cluster) -> None:
+    topic = guarded.create_topic("unread")
+    add_acls(guarded, ("User:bob", ALLOW, DESCRIBE, TOPIC, topic, LITERAL))
+    wire.produce(guarded.brokers[0], topic, wire.batch([b"secret"]))
+    page, asked = logged_in(guarded_visit, "bob", USERS["bob"]), []
+    page.on("request", lambda request: asked.append(request.url))
+    guarded_visit.open(f"/topics/{topic}")
+    expect(page.get_by_text("You are not authorized to read this topic")).to_be_visible()
+    asked.clear()
+    for _ in range(2):
+        page.wait_for_event("response", lambda response: "/api/topic?" in response.url)
+    assert [url for url in asked if "/api/records" in url] == []
+
+
 def test_emptying_and_deleting_need_the_users_rights(guarded_visit: Visit, guarded: Cluster) -> None:
     add_acls(guarded, ("User:alice", ALLOW, DESCRIBE, GROUP, "kept", LITERAL))
     consumer = Consumer({"bootstrap.servers": guarded.bootstrap, "group.id": "kept"})

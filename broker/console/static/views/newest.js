@@ -17,27 +17,30 @@ export function newestRecords(life, topic) {
     foot: (rows) => plural(rows.length, "record"),
   });
   table.element.classList.add("tall");
-  // The offsets for which the list is complete, or has been refused.
+  // The offsets for which the list is complete.
   let shownFor = null;
   let isReading = false;
+  // A refused read is not repeated, because the brokers log each denial.
+  let isRefused = false;
 
   // Reads only if the partitions' offsets have changed, so an idle topic costs no fetches.
   async function load(partitions) {
     const offsets = stringify(partitions.map(({ first, end }) => [first, end]));
-    if (isReading || offsets === shownFor) return;
+    if (isReading || isRefused || offsets === shownFor) return;
     isReading = true;
     const pager = new Pager({ topic, start: "end" }, () => {});
     try {
       await pager.turn(null, life.signal);
-      const isComplete = !Object.keys(pager.last.problems).length;
-      if (isComplete) shownFor = offsets;
-      notices.show(warnings(pager));
-      replace(table.blank, isComplete
-        ? empty("This topic has no records", "Send one with any producer, or run:", h("code", null, `echo hello | odradek produce ${topic}`))
-        : empty("Nothing to show", "Not all partitions could be read."));
+      const problems = Object.values(pager.last.problems);
+      if (!problems.length) shownFor = offsets;
+      isRefused = problems.some((text) => text.includes("TOPIC_AUTHORIZATION_FAILED"));
+      notices.show(isRefused ? [] : warnings(pager));
+      replace(table.blank, problems.length
+        ? empty("Nothing to show", isRefused ? "You are not authorized to read this topic." : "Not all partitions could be read.")
+        : empty("This topic has no records", "Send one with any producer, or run:", h("code", null, `echo hello | odradek produce ${topic}`)));
       table.setRows([...pager.rows].reverse());
     } catch (error) {
-      if (error.status === 403) shownFor = offsets;
+      isRefused = error.status === 403;
       replace(table.blank, empty("Nothing to show"));
       // The page's own requests notice a login that has ended.
       if (error.status !== 401) notices.failed(error);
