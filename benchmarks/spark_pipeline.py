@@ -336,7 +336,6 @@ def main() -> None:
     parser.add_argument("--batches", type=int, default=8, help="measured micro-batches of each stream (8)")
     parser.add_argument("--partitions", type=int, nargs="+", default=[3, 50], help="of the copied topics (3 50)")
     parser.add_argument("--only", default="", help="what matches, such as 'writes avro' or 'batches secure'")
-    parser.add_argument("--zip", type=os.path.abspath, help="run Spark's Python from a zip of `odradek spark package`")
     options = parser.parse_args()
     if options.quick:
         options.rows, options.rounds, options.batches, options.partitions = 2_000, 1, 2, [3]
@@ -347,9 +346,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as name:
         orders.write_registry(Path(name) / "schemas")
         settings = [f"spark.driver.extraClassPath={jars}", "spark.sql.streaming.pollingDelay=100ms"]
-        settings += [f"spark.submit.pyFiles={options.zip}"] if options.zip else []
-        with contextlib.chdir(name):  # the workers' directory precedes the zip on their path
-            spark = session("local[2]", Path(name), settings)
+        spark = session("local[2]", Path(name), settings)
         try:
             bench = Bench(spark, Path(name))
             before = (*cpu_split(), bench.sampler.ended())

@@ -28,6 +28,7 @@ SHORT_FORMS = {
     "benchmarks.restarted_consumer": ["--quick --targets odradek"],
     "benchmarks.share_groups": [ONE_ROUND],
     "benchmarks.spark_source": ["--quick --only ^short"],
+    "benchmarks.spark_zip": [""],
     "benchmarks.suite": [
         "--quick",
         "--quick --parts clients",
