@@ -10,7 +10,6 @@ from typing import Any, Final, NamedTuple
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ProtocolError
-from odradek.network.protocol.messages.fetch import EpochEndOffset
 from odradek.network.protocol.primitives import decode_unsigned_varint, encode_unsigned_varint
 
 FIRST_VERSION: Final = 15
@@ -22,7 +21,14 @@ _ONLY_REPLICA_STATE: Final = b"\x01\x01\x01\x01\x0d"  # nothing forgotten, no ra
 _RESPONSE_START: Final = Struct(">iBihi").unpack_from  # correlation id, tags, throttle time, error, session id
 _HEAD: Final = Struct(">ihq8xqB4x")  # partition, error, high watermark, log start offset, aborted transactions
 _new: Final = tuple.__new__
-_NO_DIVERGENCE: Final = EpochEndOffset()
+
+
+class _Divergence(NamedTuple):
+    epoch: int
+    end_offset: int
+
+
+_NO_DIVERGENCE: Final = _Divergence(-1, -1)
 
 
 class Answer(NamedTuple):
@@ -32,7 +38,7 @@ class Answer(NamedTuple):
     high_watermark: int
     log_start_offset: int
     records: Any
-    diverging_epoch: EpochEndOffset
+    diverging_epoch: _Divergence
 
 
 def encode_request(
