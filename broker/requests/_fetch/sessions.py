@@ -146,14 +146,12 @@ class SessionReader(ClientReader):
             if each.reader is not self:
                 each = self.topics[each.key[self.uses_topic_ids]].wanted[each.key[2]]
                 self.marked[each] = None
-            if result.size:
-                if not is_full:  # what has returned records goes to the end, so that it does not starve the others
-                    self.last_rank = each.rank = self.last_rank + 1
+            if result.size or is_full:  # what has returned records goes to the end, and so starves no other
+                self.last_rank = each.rank = self.last_rank + 1
             elif (
                 each.high_watermark == result.high_watermark
                 and each.log_start_offset == result.log_start_offset
                 and (result.basis is not None or result.is_nothing)
-                and not is_full
             ):
                 continue
             # After an error or a divergence the next good result is sent in full.

@@ -250,7 +250,7 @@ class Events:
         maybe_shrink_isr(partition)
 
 
-@pytest.mark.parametrize("seed", sized.seeds(30, always=(0, 1, 2)))
+@pytest.mark.parametrize("seed", sized.seeds(30, always=(0, 1, 2, 5, 25)))
 def test_every_kind_of_change_with_waiting_fetches(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(AwaitedFollowers, "expect", lambda *_: [])  # it shortens waits, which has its own test
     monkeypatch.setattr(_bounds, "MAX_SUBSCRIPTIONS", 8 if seed % 3 == 2 else 1000)
