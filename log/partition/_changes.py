@@ -7,6 +7,7 @@ that has gone therefore costs one more call, however many changes follow.
 
 from __future__ import annotations
 
+import threading
 from typing import Final, Protocol
 
 from odradek.log.partition._newest import Newest
@@ -28,16 +29,30 @@ class Watcher(Protocol):
         """The watch goes on, but the next response has to report other offsets."""
 
 
+_NOBODY: Final[dict[Watcher, None]] = {}
+"""It stays empty, and stands for the watchers of a partition that has never had one, as most followers have not."""
+_FIRST_WATCH: Final = threading.Lock()
+
+
 class Changes:
-    """The watchers of one partition. Lock-free: each is added and taken in one step, and the dicts are not replaced."""
+    """The watchers of one partition. Lock-free: each is added and taken in one step, and the dicts are made once."""
 
     __slots__ = ("newest", "of_committed", "of_end")
 
     def __init__(self) -> None:
-        self.of_end: dict[Watcher, None] = {}
+        self.of_end = _NOBODY
         """These read to the end of the log, as followers do."""
-        self.of_committed: dict[Watcher, None] = {}
+        self.of_committed = _NOBODY
         self.newest: Newest | None = None
+
+    def watch(self, watcher: Watcher, reads_to_end: bool) -> None:
+        """Call it before the read."""
+        if self.of_end is _NOBODY:
+            with _FIRST_WATCH:
+                if self.of_end is _NOBODY:
+                    self.of_committed = {}
+                    self.of_end = {}
+        (self.of_end if reads_to_end else self.of_committed)[watcher] = None
 
     def announce(self, change: int = ANYTHING) -> None:
         """Call it after the change has been made."""

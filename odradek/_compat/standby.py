@@ -124,7 +124,7 @@ class Standby(Generic[M]):
                     replica.end_rest(partition.topic_partition)
                 replica.rest = cached
                 self.active.pop(cached, None)
-                partition.changes.of_end[_Waker(partition)] = None
+                partition.changes.watch(_Waker(partition), True)
         finally:
             partition.lock.release()
 

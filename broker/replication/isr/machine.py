@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum, auto
+from functools import lru_cache
 
 from odradek.broker.replication.isr.state import (
     CommittedIsr,
@@ -153,9 +154,13 @@ def transition(state: IsrState, event: IsrEvent, told: LeaderAndIsr | None = Non
 # -- the state that an effect leaves; those not listed leave it as it is -----------------------------------------------
 
 
+_committed = lru_cache(maxsize=1024)(CommittedIsr)
+"""Partitions with the same ISR share one state. Only a pending state is compared by identity."""
+
+
 def _as_told(_: IsrState, told: LeaderAndIsr | None) -> IsrState:
     assert told is not None
-    return CommittedIsr(told.isr, told.recovery_state)
+    return _committed(tuple(told.isr), told.recovery_state)
 
 
 def _forget(_: IsrState, told: LeaderAndIsr | None) -> IsrState:

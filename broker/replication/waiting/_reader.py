@@ -173,7 +173,7 @@ class Reader(KeptOperation, Generic[S]):
     def watch(self, subscription: Subscription, tp: TopicPartition) -> None:
         if type(partition := self.manager.partitions.slots.get(tp)) is Partition:
             changes = subscription.changes = partition.changes
-            (changes.of_end if self.params.isolation is _LOG_END else changes.of_committed)[subscription] = None
+            changes.watch(subscription, self.params.isolation is _LOG_END)
 
     def _go_on(self, read: list[S], is_first: bool, stirs: int, results: Results) -> None:
         params, found = self.params, self.found
