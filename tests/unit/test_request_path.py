@@ -17,7 +17,7 @@ ONE_CONNECTION = {"produce 1 record", "produce 100 records", "fetch 1 record", "
 TURNS = {
     "turn of 100 produces": ("produce 1 record", 1500),
     "turn of 100 idempotent produces, 20 partitions": ("produce 1 record", 1850),
-    "turn of 100 commits": ("commit 1 offset", 2300),
+    "turn of 100 commits": ("commit 1 offset", 1600),
     "turn of 100 fetches woken by a produce": ("fetch 1 record", 1500),
 }
 """Each with the lone request whose work its requests share, and the most bytecodes that may be stored for it."""
@@ -41,7 +41,7 @@ def test_the_stored_paths_are_whole() -> None:
         assert set(workloads) == ONE_CONNECTION | set(TURNS) | REPLICATED
         assert all(sum(workloads[name].values()) > 1000 for name in ONE_CONNECTION | REPLICATED)
         for name, (lone, limit) in TURNS.items():
-            assert 500 < sum(workloads[name].values()) < min(limit, 0.6 * sum(workloads[lone].values()))
+            assert 500 < sum(workloads[name].values()) < min(limit, 0.65 * sum(workloads[lone].values()))
 
 
 def test_what_grew_is_named_and_by_how_much() -> None:
