@@ -29,7 +29,7 @@ from odradek.broker.replication._replica.machine import Replica
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.metrics import ReplicaMetrics
-from odradek.log._directory.log_dir import LogDir
+from odradek.log._directory.watch import DiskWatch
 from odradek.log.config import LogConfig
 from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.partition._start.value import NEW
@@ -220,7 +220,9 @@ def test_fetcher_state() -> None:
     """Partitions are added, removed and looked at while a round is under way."""
     asked: list[int] = []
     log: Any = SimpleNamespace(latest_epoch=3, start=NEW, log_start_offset=0, high_watermark=5, log_end_offset=5)
-    log.parent_dir, log.topic_partition, log.env = "data", None, SimpleNamespace(disks={"data": LogDir("data")})
+    log.parent_dir, log.topic_partition = "data", TopicPartition("t", 0)
+    log.env = SimpleNamespace(disks=DiskWatch(CLOCK))
+    log.local = SimpleNamespace(directory="data/t-0", topic_partition=log.topic_partition)
     partition = SimpleNamespace(log=log, replica=Replica("t-0"))
     here: Any = SimpleNamespace(get_log=lambda tp: log, log_of=lambda *_: log, get=lambda tp: partition)
 

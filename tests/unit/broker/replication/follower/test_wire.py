@@ -56,7 +56,8 @@ def a_response(random):
 
 
 def fields(answer):
-    return answer.error_code, answer.high_watermark, answer.log_start_offset, answer.records, answer.diverging_epoch
+    diverging = answer.diverging_epoch.epoch, answer.diverging_epoch.end_offset
+    return answer.error_code, answer.high_watermark, answer.log_start_offset, answer.records, diverging
 
 
 @pytest.mark.parametrize("version", VERSIONS)

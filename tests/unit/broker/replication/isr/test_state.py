@@ -79,6 +79,7 @@ def state(
 def leader(environment: Environment, isr: list[int], epoch: int = 5) -> Partition:
     partition = Partition(TP, environment)  # type: ignore[arg-type]
     assert partition.make_leader(state(1, epoch, isr), ZERO_UUID)
+    assert environment.checked.pop() == TP, "waiting fetches hear of the new epoch"
     return partition
 
 
