@@ -9,13 +9,15 @@ timed from when it was due until a consumer of the same library has it. One side
     tls         the same with librdkafka over TLS and SCRAM
     distance    the same with librdkafka, and with 2 ms added to each round trip between the brokers
     rate        the highest rate that librdkafka sustains with a p99 under 250 ms
+    curve       librdkafka at 2,000 to 64,000 records a second, each for a third of `--sustain`, with its requests' size
     commits     asynchronous commits of single records, on three brokers and on one
     partitions  100 records a second on one broker, with two librdkafka consumers that each read all partitions
     duplicates  the records that librdkafka stores twice or loses in three faults
 
-CPU time is a share of one core. Other work is a share of the machine, and above 5% it invalidates a timed row. A note
-says when a client may be the limit: the producer sent a tenth of its records 100 ms late, or it or the consumer took
-60% of a core. A record that takes until 3 s after its window counts as not delivered.
+CPU time is a share of one core. Other work is a share of the machine, and above 5% it invalidates a timed row, as do a
+JVM's compilers; such a row's window is repeated. A note says when a client may be the limit: the producer sent a tenth
+of its records 100 ms late, or it or the consumer took 60% of a core. A record that takes until 3 s after its window
+counts as not delivered.
 """
 
 from __future__ import annotations
@@ -34,6 +36,8 @@ from benchmarks.ordinary._sides import running, variant_named
 from benchmarks.ordinary._window import LIBRARIES, Clients, Timing
 
 _PARTS = list(dict.fromkeys(name for stage in STAGES for name in stage.parts))
+_WINDOWS = ("loads", "tls", "distance", "partitions")
+"""The parts whose rows are short enough to repeat."""
 
 
 def _some_of(known: Sequence[str]) -> Callable[[str], list[str]]:
@@ -56,28 +60,29 @@ def _parser() -> argparse.ArgumentParser:
     add("--seconds", type=float, default=4, help="of a window (4)")
     add("--sustain", type=float, default=30, help="seconds for which the highest rate must hold (30)")
     add("--warm-up", type=float, default=150, help="seconds for three JVMs; one gets a third (150)")
+    add("--attempts", type=int, default=3, help="at a window that other work or a JVM's compilers disturb (3)")
     add("--fault-rate", type=int, default=300, help="records a second while duplicates are counted (300)")
     add("--quick", action="store_true", help="tiny windows and no warm-up, which only show that it runs")
     add("--save", type=Path, help="a JSON file that gets each row at once, and keeps its other rows")
     return parser
 
 
-def _run(variant: Variant, stage: Stage, parts: Sequence[str], plan: Plan, results: Results) -> None:
+def _run(variant: Variant, stage: Stage, parts: Sequence[str], plan: Plan, results: Results, attempts: int) -> None:
     with results.guarded(f"{variant.name}, {', '.join(parts)}"), running(variant, stage.brokers) as side:
         if stage.is_timed:
             warm(side, plan)
         for part in parts:
             with results.guarded(f"{side.name}, {part}"):
                 for row, work in stage.parts[part](side, plan):
-                    results.measure(part, row, side.name, work)
+                    results.measure(part, row, side.name, work, attempts if part in _WINDOWS else 1)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
     """Run it from the command line. The exit code is 1 if a row has failed."""
     parser = _parser()
     options = parser.parse_args(arguments)
-    if min(options.seconds, options.sustain, options.fault_rate) <= 0:
-        parser.error("--seconds, --sustain and --fault-rate must be positive")
+    if min(options.seconds, options.sustain, options.attempts, options.fault_rate) <= 0:
+        parser.error("--seconds, --sustain, --attempts and --fault-rate must be positive")
     with tempfile.TemporaryDirectory(prefix="ordinary-") as directory, closing(Clients(Path(directory))) as clients:
         try:
             variants = [variant_named(name, Path(directory)) for name in options.sides.split(",")]
@@ -96,7 +101,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
             for stage in STAGES:
                 if parts := [name for name in stage.parts if name in options.parts]:
                     for variant in variants:
-                        _run(variant, stage, parts, plan, results)
+                        _run(variant, stage, parts, plan, results, 1 if options.quick else options.attempts)
         finally:
             print("\n".join(results.markdown()))
     if results.failures:

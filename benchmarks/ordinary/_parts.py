@@ -12,12 +12,13 @@ from benchmarks.ordinary._commits import commits
 from benchmarks.ordinary._duplicates import FAULTS
 from benchmarks.ordinary._results import Figures
 from benchmarks.ordinary._search import highest_rate
-from benchmarks.ordinary._sides import Side
+from benchmarks.ordinary._sides import PARTITIONS, Side
 from benchmarks.ordinary._window import Clients, Load, Timing, TooSlow
 from benchmarks.rounds import log
 
 _LIGHT, _HEAVY = Load(100), Load(10_000, is_idempotent=True)
 _LOADS = (_LIGHT, Load(500, burst=100), Load(1000), Load(3000), _HEAVY)
+_CURVE = (2000, 4000, 8000, 16_000, 32_000, 64_000)
 _LIMIT_MS = 250
 _ROUND_TRIP_S = 0.002
 
@@ -106,6 +107,18 @@ def _rate(side: Side, plan: Plan) -> Rows:
         yield f"librdkafka: p99 under {_LIMIT_MS} ms for {plan.sustain_s:g} s", partial(highest_rate, short, long)
 
 
+def _curve(side: Side, plan: Plan) -> Rows:
+    def window(rate: int) -> Figures:
+        with side.topic() as topic:
+            found = plan.clients.window(side, topic, Load(rate), replace(plan.timing, seconds=plan.sustain_s / 3))
+            # The producer has first sent one record to each partition, which is not part of the load.
+            stored, batches = sum(side.end_offsets(topic)) - PARTITIONS, side.batches(topic) - PARTITIONS
+            return {**found, "records a request": stored / max(batches, 1)}
+
+    for rate in _CURVE:
+        yield str(Load(rate)), partial(window, rate)
+
+
 def _commits(side: Side, plan: Plan) -> Rows:
     name = "one replica" if len(side.cluster.brokers) == 1 else "three replicas"
     with side.topic() as topic:
@@ -139,7 +152,9 @@ class Stage:
 
 
 STAGES = (
-    Stage(3, {"loads": _loads, "tls": _tls, "commits": _commits, "rate": _rate, "distance": _distance}),
+    Stage(
+        3, {"loads": _loads, "tls": _tls, "commits": _commits, "rate": _rate, "curve": _curve, "distance": _distance}
+    ),
     Stage(1, {"commits": _commits, "partitions": _partitions}),
     Stage(3, {"duplicates": _duplicates}, is_timed=False),
 )

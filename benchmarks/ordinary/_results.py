@@ -34,16 +34,20 @@ class Results:
             self.failures.append(f"failed: {what}: {told(error)}")
             log(f"failed: {what}: {error!r}")
 
-    def measure(self, part: str, row: str, side: str, work: Callable[[], Figures]) -> None:
+    def measure(self, part: str, row: str, side: str, work: Callable[[], Figures], attempts: int = 1) -> None:
+        """A row is measured again while other work or a JVM's compilers disturb it, and the last attempt stays."""
         if self._only not in row:
             return
-        found: Figures = {"notes": "failed"}
-        with self.guarded(f"{side}, {part}, {row}"), (meter := LoadMeter()).watching():
-            found = work()
-        found["other work %"] = 100 * meter.share
-        self._parts.setdefault(part, {}).setdefault(row, {})[side] = found
-        self._save()
-        log(f"{side}, {part}, {row}: " + "; ".join(f"{name} {_text(each)}" for name, each in found.items()))
+        for _ in range(attempts):
+            found: Figures = {"notes": "failed"}
+            with self.guarded(f"{side}, {part}, {row}"), (meter := LoadMeter()).watching():
+                found = work()
+            found["other work %"] = 100 * meter.share
+            self._parts.setdefault(part, {}).setdefault(row, {})[side] = found
+            self._save()
+            log(f"{side}, {part}, {row}: " + "; ".join(f"{name} {_text(each)}" for name, each in found.items()))
+            if not meter.is_busy and "compiling" not in str(found.get("notes")):
+                break
 
     def _save(self) -> None:
         if self._file:

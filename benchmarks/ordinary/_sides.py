@@ -111,6 +111,16 @@ class Side(Target):
         ends = {each.partition_index: each.offset for each in found if not each.error_code}
         return [ends[each] for each in numbers]
 
+    def batches(self, topic: str) -> int:
+        """The number of batches in one broker's replicas."""
+        count = 0
+        for file in self.brokers.log_dirs[0].parent.glob(f"*/{topic}-*/*.log"):
+            data, position = file.read_bytes(), 0
+            while position < len(data):
+                position += 12 + int.from_bytes(data[position + 8 : position + 12])
+                count += 1
+        return count
+
     @contextmanager
     def apart(self, round_trip_s: float) -> Iterator[list[Relay]]:
         """The brokers advertise relays to each other, which new topics use. The cluster is of no use afterwards.

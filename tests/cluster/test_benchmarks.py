@@ -120,13 +120,14 @@ def test_files_are_found_that_the_system_is_to_forget(target: OdradekTarget) -> 
     [
         (["--parts", "loads,tls,distance", "--only", "flush"], 6, "delivered %"),
         (["--parts", "partitions", "--only", "12"], 1, "delivered %"),
+        (["--parts", "curve", "--only", ": 2,000", "--sustain", "3"], 1, "records a request"),
         (["--parts", "commits"], 2, "a second"),
         (["--parts", "duplicates", "--only", "rolling"], 1, "acknowledged"),
     ],
 )
 def test_ordinary_loads_give_figures(tmp_path, arguments, rows, figure):
     file = tmp_path / "rows.json"
-    ordinary(["--sides", "odradek", "--seconds", "1", "--save", str(file), *arguments])
+    ordinary(["--sides", "odradek", "--seconds", "1", "--attempts", "1", "--save", str(file), *arguments])
     found = [row["odradek"][figure] for part in json.loads(file.read_text()).values() for row in part.values()]
     assert len(found) == rows
     assert min(found) > 0

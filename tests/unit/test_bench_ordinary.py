@@ -37,3 +37,12 @@ def test_rows_survive_a_failure_and_a_later_run(tmp_path):
     saved = json.loads(file.read_text())["loads"]["light"]
     assert (saved["kafka"]["median ms"], saved["odradek"]["notes"]) == (7, "failed")
     assert results.failures == ["failed: odradek, loads, light: ZeroDivisionError: division by zero"]
+
+
+@pytest.mark.parametrize(("notes", "kept"), [(["", ""], 0), (["compiling", "", ""], 1), (["compiling"] * 4, 2)])
+def test_a_window_is_repeated_while_a_jvm_compiles(tmp_path, monkeypatch, notes, kept):
+    monkeypatch.setattr("benchmarks.machine_load.LoadMeter.share", 0)
+    windows = ({"number": number, "notes": note} for number, note in enumerate(notes))
+    Results(tmp_path / "rows.json").measure("loads", "light", "kafka", lambda: next(windows), attempts=3)
+    saved = json.loads((tmp_path / "rows.json").read_text())["loads"]["light"]["kafka"]
+    assert (saved["number"], saved["notes"]) == (kept, notes[kept])
