@@ -7,89 +7,94 @@ from tests.support.paths import ROOT
 
 README = ROOT / "README.md"
 PAGE = ROOT / "docs" / "performance" / "README.md"
-_CORES = "One process for each core"
 _KAFKA = "Kafka 3.9.1"
-_ACTIVITIES = {
-    "-txn": "many short transactions",
-    "produce-": "producing",
-    "tail-": "producing and consuming",
-    "catchup-": "reading a backlog",
-    "commit-": "committing offsets",
-}
-"""The first key that occurs in a workload's name gives its description."""
-
-
-def _section(page, heading):
-    found = re.search(rf"^#+ {re.escape(heading)}\n(.*?)(?=^#|\Z)", page, re.MULTILINE | re.DOTALL)
-    assert found, f"{PAGE} has no section {heading!r}"
-    return found[1]
 
 
 def table(page, heading):
-    """Return the cells of the section's first table, without its head."""
-    lines = re.search(r"(?:^\|.*\n)+", _section(page, heading), re.MULTILINE)[0].splitlines()
-    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines[2:]]
+    """Return the section's first table: its cells by the names of their row and column."""
+    section = re.search(rf"^#+ {re.escape(heading)}\n(.*?)(?=^#|\Z)", page, re.MULTILINE | re.DOTALL)
+    assert section, f"{PAGE} has no section {heading!r}"
+    lines = re.search(r"(?:^\|.*\n)+", section[1], re.MULTILINE)[0].splitlines()
+    (_, *columns), _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in lines)
+    return {name: dict(zip(columns, cells, strict=True)) for name, *cells in rows}
 
 
-def _machine(page):
-    machines = {re.search(r"\d+ cores.*(?=, Python)", _section(page, each))[0] for each in ("Results", _CORES)}
-    assert len(machines) == 1, f"the README's figures must come from one machine, not from {sorted(machines)}"
-    return machines.pop().replace("(R)", "")
+def _number(cell):
+    return float(re.sub("[>,]", "", cell))
 
 
-def _default_clients(page):
-    (_, ours, theirs), (_, our_worst, their_worst), *_ = table(page, "What a cluster can carry")
-    peer = f"{_KAFKA}: {theirs}, at worst {their_worst}"
-    yield "Records a second from one default librdkafka producer", ours, f"{our_worst} (slower cores)", peer
-    clients = [(name, cell.split(" / ")) for name, _, _, cell, *_ in table(page, "Latency") if "," not in name]
+def _rate(page):
+    rows = table(page, "What a cluster can carry").values()
+    ours, theirs = (sorted(_number(row[side]) for row in rows if row[side]) for side in ("Odradek", _KAFKA))
+    our_range, their_range = (
+        " to ".join(f"{float(f'{rate:.1g}'):,.0f}" for rate in (rates[0], rates[-1])) for rates in (ours, theirs)
+    )
+    return (
+        "Records a second from one default librdkafka producer, with a p99 under 250 ms",
+        our_range,
+        f"{ours[0]:,.0f} (slower cores)",
+        f"{_KAFKA}: {their_range}, but it keeps up with idempotence or other clients",
+    )
+
+
+def _latency(page):
+    cells = {name: row["1,000 a second"].split(" / ") for name, row in table(page, "Latency").items()}
     ours, theirs = (
-        sorted((float(re.sub("[>,]", "", cell[side])), f"{cell[side]} ms ({name})") for name, cell in clients)
+        sorted(((cell[side], name) for name, cell in cells.items() if "TLS" not in name), key=lambda x: _number(x[0]))
         for side in (0, 1)
     )
-    usual, kafkas = (f"{median(ms for ms, _ in each):.0f} ms" for each in (ours, theirs))
-    yield "Latency at 1,000 records a second", usual, ours[-1][1], f"{_KAFKA}: {kafkas}, at worst {theirs[-1][1]}"
+    named = "{} ms ({})".format
+    return (
+        "Median latency at 1,000 records a second, by client",
+        f"{ours[0][0]} to {ours[-1][0]} ms",
+        named(*ours[-1]),
+        f"{_KAFKA}: from {named(*theirs[0])} to {named(*theirs[-1])}",
+    )
 
 
-def _waits(page):
-    gains, case = [], ""
-    for title, client, _, one_broker, _, three_brokers in table(page, "What applications wait for"):
-        case = title or case
-        if case.endswith(", ms"):
-            gains += [(float(each), case.removesuffix(", ms").lower(), client) for each in (one_broker, three_brokers)]
-    least, case, client = min(gains)
-    usual, worst = f"{median(gain for gain, *_ in gains):.1f} times as fast", f"{least} times ({case}, {client})"
-    yield "A transaction, or a new topic's first record", usual, worst, f"The faster of {_KAFKA} and 4.4.0"
+def _fresh_cluster(page):
+    rows = table(page, "A fresh test cluster")
+    ours, previous = rows["Three brokers, forked"], rows["Three brokers, release 0.8.0"]
+    usual, before = (_number(row["Each further one"]) for row in (ours, previous))
+    worst, worst_before = (max(map(_number, row.values())) for row in (ours, previous))
+    return (
+        "A fresh test cluster of three brokers, from start to stop",
+        f"{usual:.1f} s",
+        f"{worst:.1f} s (a process's first)",
+        f"Odradek 0.8.0: {before:.1f} s, at worst {worst_before:.1f} s",
+    )
 
 
 def _crash(page):
-    gaps = {name: list(map(float, each)) for name, *each in table(page, "A crash")}
+    gaps = {name: list(map(_number, row.values())) for name, row in table(page, "A crash").items()}
+    ours = [gap for name, each in gaps.items() if "Kafka" not in name and "--processes" not in name for gap in each]
     kafkas = (f"{name}: {median(each)} s, at worst {max(each)} s" for name, each in gaps.items() if "Kafka" in name)
-    ours = gaps["Odradek"]
-    yield "Gap in writes after a crash and restart", f"{median(ours)} s", f"{max(ours)} s", "; ".join(kafkas)
+    lost = {name: max(row.values(), key=_number) for name, row in table(page, "A lost machine").items()}
+    leaderless, waiting = lost["Until the partition has a new leader"], lost["Default settings"]
+    return (
+        "Gap in writes after a crash and restart",
+        f"{min(ours)} to {max(ours)} s",
+        f"[A lost machine](docs/performance/README.md#a-lost-machine): {leaderless} s, "
+        f"or {waiting} s with librdkafka's defaults",
+        "; ".join(sorted(kafkas)),
+    )
 
 
-def _under_load(page):
-    summaries = {"one process": table(page, "Results: matrix"), "every core": table(page, _CORES)}
-    for title, (medians, worst, _) in summaries.items():
-        workloads, (ratio, name) = medians[0].partition("median of ")[2], worst[1].split()
-        activity = next(text for part, text in _ACTIVITIES.items() if part in name)
-        yield f"Raw rate, {title}, {workloads}", f"{medians[1]} of Kafka's", f"{ratio} ({activity})", _KAFKA
-    _, _, memory = summaries["one process"]
-    yield "Peak memory of a process", memory[1], "", f"{_KAFKA}, 1 GB heap: {memory[-1]}"
+def _memory(page):
+    memory = table(page, "Results: matrix")["Memory under load"]
+    return "Peak memory of a broker under load", memory["Odradek"], "", f"{_KAFKA}, 1 GB heap: {memory['Kafka']}"
 
 
 def headline(page):
-    """Return the table, after a sentence that names the machine."""
-    rows = [*_default_clients(page), *_waits(page), *_crash(page), *_under_load(page)]
-    return (
-        f"These figures are from {_machine(page)}, which brokers and clients share.\n\n"
-        "| | Odradek | Worst case | Compared with |\n|---|---|---|---|\n"
-    ) + "".join(f"| {' | '.join(row)} |\n" for row in rows)
+    rows = (row(page) for row in (_rate, _latency, _fresh_cluster, _crash, _memory))
+    head = "| | Odradek | Worst case | Compared with |\n|---|---|---|---|\n"
+    return head + "".join(f"| {' | '.join(row)} |\n" for row in rows)
 
 
 def current_readme():
     """Return the text of `README` with a current table."""
     current = headline(PAGE.read_text(encoding="utf-8"))
-    text, found = re.subn(r"(?<=## Performance\n\n).*\n\n(?:\|.*\n)+", current, README.read_text(encoding="utf-8"))
+    pattern = r"(## Performance\n\n.*\n\n)(?:\|.*\n)+"
+    text, found = re.subn(pattern, lambda match: match[1] + current, README.read_text(encoding="utf-8"))
     assert found == 1, f"{README} has no performance table"
     return text
