@@ -31,6 +31,8 @@ class Timing:
     elect_in: Callable[[int], None] = lambda delay_ms: None
     """Has the partitions without a leader looked at again."""
     long_wait_ms: int = 0
+    call_in: Callable[[int, Callable[[], None]], object] = lambda delay_ms, call: None
+    """Has another thread make the call."""
 
 
 class Ballots:

@@ -51,6 +51,8 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
     _remove_from_isr(core, leaving)
     _raise_epochs(core, broker, reports.epochs)
     elect_waiting(core, reassignment, changed)
+    for drained in reports.drained:
+        core._drains.take_report(broker, drained)
 
 
 def elect_waiting(core: ControllerCore, reassignment: Reassignment, changed: list[TopicPartition]) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 
 from odradek.controller._replica_reports import take_reports
@@ -204,7 +204,45 @@ class BrokerChanges:
 
         Raises `ControllerMovedError` if this is not the controller, and `ApiError`.
         """
-        core, context = self._core, self._core.context
+        core, context, together = self._core, self._core.context, together or {}
+        self._note_stopping(broker, broker_epoch, together)
+        logger.info("Shutting down broker %d", broker)
+        led, followed = self._replicated_partitions(broker)
+        core.partitions.change(led, PartitionStatus.ONLINE, core.partitions.controlled_shutdown_rule())
+        with core.batch as batch:
+            for partition in followed:
+                batch.add_stop_replica([broker], partition, delete=False)
+        core.replicas.change([PartitionReplica(partition, broker) for partition in followed], ReplicaStatus.OFFLINE)
+        still_led = self._replicated_partitions(broker)[0]
+        return [each for each in still_led if not {broker, *together}.issuperset(context.replicas(each))]
+
+    def _drain(
+        self,
+        broker: int,
+        broker_epoch: int,
+        together: Mapping[int, int],
+        then: Callable[[], None],
+        abandon: Callable[[], None],
+    ) -> set[TopicPartition]:
+        """Move what can be drained, before `controlled_shutdown`, whose errors it has. See `Drains.begin`."""
+        core, context, elect = self._core, self._core.context, self._core.partitions.controlled_shutdown_rule()
+        self._note_stopping(broker, broker_epoch, together)
+
+        def still_led(partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
+            led = context.by_leader[broker] if broker in context.shutting_down else ()
+            return [each for each in partitions if each in led and not context.is_queued_for_deletion(each.topic)]
+
+        return core._drains.begin(
+            ControllerState.CONTROLLED_SHUTDOWN,
+            self._replicated_partitions(broker)[0],
+            lambda states: elect({each: states[each] for each in still_led(states)}),
+            lambda drained: core.partitions.change(still_led(drained), PartitionStatus.ONLINE, elect),
+            then,
+            abandon,
+        )
+
+    def _note_stopping(self, broker: int, broker_epoch: int, together: Mapping[int, int]) -> None:
+        context = self._core.context
         if context.epoch == 0:
             raise ControllerMovedError("this broker is not the controller")
         if broker_epoch != UNKNOWN_BROKER_EPOCH:
@@ -218,20 +256,10 @@ class BrokerChanges:
                 )
         if broker not in context.brokers:
             raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, f"Broker id {broker} does not exist.")
-        logger.info("Shutting down broker %d", broker)
-        together = together or {}
         context.shutting_down.add(broker)
         context.shutting_down.update(
             each.id for each in context.brokers.values() if together.get(each.id) == each.epoch
         )
-        led, followed = self._replicated_partitions(broker)
-        core.partitions.change(led, PartitionStatus.ONLINE, core.partitions.controlled_shutdown_rule())
-        with core.batch as batch:
-            for partition in followed:
-                batch.add_stop_replica([broker], partition, delete=False)
-        core.replicas.change([PartitionReplica(partition, broker) for partition in followed], ReplicaStatus.OFFLINE)
-        still_led = self._replicated_partitions(broker)[0]
-        return [each for each in still_led if not {broker, *together}.issuperset(context.replicas(each))]
 
     # -- consequences --------------------------------------------------------------------------------------------------
 

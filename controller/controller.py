@@ -100,7 +100,13 @@ class Controller(ControllerRequests):
         self._config = config
         self._on_new_broker_epoch = on_new_broker_epoch
         self._events = ControllerEventManager(clock, self._event_failed, metrics, zk.session.waited_ns, workers)
-        timing = Timing(clock.monotonic_ms, clock.wall_ms, self._elect_in, config.odradek_election_wait_ms)
+        timing = Timing(
+            clock.monotonic_ms,
+            clock.wall_ms,
+            self._elect_in,
+            config.odradek_election_wait_ms,
+            lambda delay_ms, call: scheduler.schedule_once("drain-limit", call, delay_ms),
+        )
         self.context = context = ControllerContext(timing)
         batch = RequestBatch(
             config,
@@ -327,6 +333,7 @@ class Controller(ControllerRequests):
         if self._rebalance_task is not None:
             self._rebalance_task.cancel()
             self._rebalance_task = None
+        self._core._drains.abandon_all()
         self._channels.shutdown()
         self.context.reset()
 

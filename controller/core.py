@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from odradek.controller._drains import Drains
 from odradek.controller.broker_channels import BrokerChannels
 from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
@@ -30,6 +31,10 @@ class ControllerCore:
     replicas: ReplicaStateMachine
     put: Callable[[Event], None]
     chance: Chance
+    _drains: Drains = field(init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        self._drains = Drains(self)
 
     @property
     def fence(self) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
@@ -66,26 +66,35 @@ class LeaderElections:
         """Run what `/admin/preferred_replica_election` asks for, remove it and look again."""
         if not self._core.zk.exists(paths.PREFERRED_ELECTION):
             return
-        partitions = self._asked_in_znode()
-        try:
-            self._run(partitions, ElectionType.PREFERRED, ElectionTrigger.ZNODE)
-        finally:
-            self.finish_znode()
+        asked = self._asked_in_znode()
+        self._run_for_znode(asked, asked)
+
+    def _run_for_znode(self, asked: list[TopicPartition], partitions: list[TopicPartition]) -> None:
+        """Elect `partitions`, which are of those that the znode has `asked` for."""
+        trigger = ElectionTrigger.ZNODE
+        elected: dict[TopicPartition, ElectionResult] = {}
+
+        def finish() -> None:
+            try:
+                self._run([each for each in partitions if each not in elected], ElectionType.PREFERRED, trigger)
+            finally:
+                if not elected or self._asked_in_znode() == asked:  # a later request has its own event
+                    self.finish_znode()
+
+        if not self._drain(partitions, trigger, elected, finish):
+            finish()
 
     def pending_at_failover(self) -> None:
         """Elections of the znode that the previous controller did not get to; the znode is removed in any case."""
-        context = self._core.context
+        context, asked = self._core.context, self._asked_in_znode()
         pending = [
             item
-            for item in self._asked_in_znode()
+            for item in asked
             if context.replicas(item)
             and not context.is_led_by_preferred(item)
             and not context.is_queued_for_deletion(item.topic)
         ]
-        try:
-            self._elect(pending, ElectionType.PREFERRED, ElectionTrigger.ZNODE)
-        finally:
-            self.finish_znode()
+        self._run_for_znode(asked, pending)
 
     def _asked_in_znode(self) -> list[TopicPartition]:
         try:
@@ -126,7 +135,28 @@ class LeaderElections:
             ]
             if candidates:
                 logger.info("Moving the leadership of %d partitions back to broker %d", len(candidates), broker)
-            self._elect(candidates, ElectionType.PREFERRED, ElectionTrigger.AUTO)
+            draining = self._drain(candidates, ElectionTrigger.AUTO, {})
+            others = [item for item in candidates if item not in draining]
+            self._elect(others, ElectionType.PREFERRED, ElectionTrigger.AUTO)
+
+    def _drain(
+        self,
+        partitions: Sequence[TopicPartition],
+        trigger: ElectionTrigger,
+        results: dict[TopicPartition, ElectionResult],
+        then: Callable[[], None] = lambda: None,
+        abandon: Callable[[], None] = lambda: None,
+    ) -> set[TopicPartition]:
+        """Elect the preferred leaders that replace a live one, and add to `results`. See `Drains.begin`."""
+        core, is_auto = self._core, trigger is ElectionTrigger.AUTO
+        return core._drains.begin(
+            ControllerState.AUTO_LEADER_BALANCE if is_auto else ControllerState.MANUAL_LEADER_BALANCE,
+            partitions,
+            core.partitions.preferred_rule(),
+            lambda drained: results.update(self._run(drained, ElectionType.PREFERRED, trigger)),
+            then,
+            abandon,
+        )
 
     def _run(
         self, partitions: Sequence[TopicPartition], election: ElectionType, trigger: ElectionTrigger

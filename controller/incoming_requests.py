@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import TypeVar
 
 from odradek.controller._term import enqueue_in_term
 from odradek.controller.broker_changes import BrokerChanges
 from odradek.controller.context import ControllerContext
 from odradek.controller.core import ControllerCore
-from odradek.controller.election_requests import ElectionResult, ElectionType, LeaderElections
+from odradek.controller.election_requests import ElectionResult, ElectionTrigger, ElectionType, LeaderElections
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.features import Features, FeatureUpdate
 from odradek.controller.isr_changes import IsrChanges
@@ -58,6 +59,8 @@ from odradek.network.protocol.messages.update_features import (
 logger = logging.getLogger("controller.incoming_requests")
 
 ResultT = TypeVar("ResultT")
+_Drain = Callable[[Callable[[], None], Callable[[], None]], set[TopicPartition]]
+"""`Drains.begin` with all but its last two arguments."""
 
 
 class ControllerRequests:
@@ -121,10 +124,11 @@ class ControllerRequests:
         def work() -> Iterable[TopicPartition]:
             return self._brokers.controlled_shutdown(request.broker_id, request.broker_epoch, together)
 
+        drain = partial(self._brokers._drain, request.broker_id, request.broker_epoch, together)
         self._core.enqueue(
             f"ControlledShutdown({request.broker_id})",
             ControllerState.CONTROLLED_SHUTDOWN,
-            lambda: _serve(work, answer, refuse, ErrorCode.STALE_CONTROLLER_EPOCH),
+            lambda: _serve_drained(drain, work, answer, refuse, ErrorCode.STALE_CONTROLLER_EPOCH),
             lambda: refuse(ErrorCode.STALE_CONTROLLER_EPOCH),
         )
 
@@ -133,19 +137,24 @@ class ControllerRequests:
         partitions: Sequence[TopicPartition],
         election: ElectionType,
         callback: Callable[[dict[TopicPartition, ElectionResult]], None],
+        *,
+        _is_injected: bool = False,
     ) -> None:
         """Elect leaders; the caller may wait until its metadata shows the leaders in the results."""
 
         def refuse(code: ErrorCode) -> None:
             callback({partition: ElectionResult(code) for partition in partitions})
 
-        self._request(
-            "ReplicaLeaderElection",
-            ControllerState.MANUAL_LEADER_BALANCE,
-            lambda: self._elections.from_api(partitions, election),
-            callback,
-            refuse,
-        )
+        elected: dict[TopicPartition, ElectionResult] = {}
+
+        def work() -> dict[TopicPartition, ElectionResult]:
+            results = self._elections.from_api([each for each in partitions if each not in elected], election)
+            return results | elected
+
+        drain = partial(self._elections._drain, partitions, ElectionTrigger.ADMIN, elected)
+        is_planned = election is ElectionType.PREFERRED and not _is_injected
+        state = ControllerState.MANUAL_LEADER_BALANCE
+        self._request("ReplicaLeaderElection", state, work, callback, refuse, drain if is_planned else None)
 
     def alter_partition_reassignments(
         self,
@@ -183,6 +192,7 @@ class ControllerRequests:
             lambda: self._reassignment.from_api(targets, allow_replication_factor_change=allow_change),
             answer,
             lambda code: callback(AlterPartitionReassignmentsResponse(error_code=code, error_message=code.message)),
+            partial(self._reassignment._drain_dropped, targets),
         )
 
     def list_partition_reassignments(
@@ -297,16 +307,33 @@ class ControllerRequests:
         work: Callable[[], ResultT],
         answer: Callable[[ResultT], None],
         refuse: Callable[[ErrorCode], None],
+        drain: _Drain | None = None,
     ) -> None:
         """Enqueue a request: answered with what `work` returns, or refused (NOT_CONTROLLER if this one is not)."""
 
         def run() -> None:
             if self.is_active:
-                _serve(work, answer, refuse, ErrorCode.NOT_CONTROLLER)
+                _serve_drained(drain, work, answer, refuse, ErrorCode.NOT_CONTROLLER)
             else:
                 refuse(ErrorCode.NOT_CONTROLLER)
 
         self._core.enqueue(name, state, run, lambda: refuse(ErrorCode.NOT_CONTROLLER))
+
+
+def _serve_drained(
+    drain: _Drain | None,
+    work: Callable[[], ResultT],
+    answer: Callable[[ResultT], None],
+    refuse: Callable[[ErrorCode], None],
+    when_moved: ErrorCode,
+) -> None:
+    """`_serve`, in a later event if the request replaces leaders that have to drain first."""
+    serve = partial(_serve, work, answer, refuse, when_moved)
+    if drain is None:
+        serve()
+    else:
+        begin = partial(drain, serve, partial(refuse, when_moved))
+        _serve(begin, lambda draining: None if draining else serve(), refuse, when_moved)
 
 
 def _serve(

@@ -7,7 +7,7 @@ The whole state of a move is in the topic's znode, so any controller can go on w
 * A (while T is not in the ISR): the leader epoch is raised, LeaderAndIsr goes to O and, as new, to the adding ones.
 * B (once T is in the ISR): adding replicas are online; the assignment in memory is T; a new leader is elected if the
   current one is not in T or is dead, else the leader epoch is raised; removing replicas leave the ISR and are deleted;
-  last, the topic's znode gets T.
+  last, the topic's znode gets T. A live leader that is replaced drains first (`_drains.py`).
 
 The partitions of one event go through each step together, since a step rewrites a whole topic's znode or makes every
 broker copy its metadata.
@@ -23,6 +23,7 @@ from functools import partial
 from odradek.controller._term import ChangeWatches, enqueue_in_term
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
+from odradek.controller.leader_election_rules import Election
 from odradek.controller.state_writes import write_states
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topic_deletion import TopicDeletion
@@ -260,9 +261,56 @@ class Reassignment:
         for group in groups:
             ready = self._ready(group)
             self._begin_copying({each: move for each, move in group.items() if each not in ready})
-            if ready:
+            draining = self._drain(ready)
+            if ready := {each: move for each, move in ready.items() if each not in draining}:
                 failed |= self._finish(ready)
         return failed
+
+    def _drain(self, ready: _Moves) -> set[TopicPartition]:
+        """Returns those whose leader is alive and does not stay. They enter phase B once it has drained."""
+        core, context = self._core, self._core.context
+
+        def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
+            moving = {each: state for each, state in states.items() if each in context.reassigning}
+            leaving = {each: it for each, it in moving.items() if not self._stays(each, context.assignment(each))}
+            return core.partitions.reassignment_rule()(leaving)
+
+        def finish(drained: list[TopicPartition]) -> None:
+            if moves := self._ready(
+                {each: context.assignment(each) for each in drained if each in context.reassigning}
+            ):
+                self._finish(moves)
+
+        return core._drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, ready, rule, finish)
+
+    def _drain_dropped(
+        self, targets: Targets, then: Callable[[], None], abandon: Callable[[], None]
+    ) -> set[TopicPartition]:
+        """Before `from_api`: drain the leaders that phase U would drop with a running move. See `Drains.begin`."""
+        core, context = self._core, self._core.context
+
+        def elect(partition: TopicPartition, state: PartitionState) -> Election | Exception:
+            current, target = context.assignment(partition), targets[partition]
+            unneeded = set(current.adding).difference(target or ())
+            if state.leader not in unneeded:
+                return Election(None)
+            return core.partitions.handover_rule(unneeded)({partition: state})[partition]
+
+        return core._drains.begin(
+            ControllerState.ALTER_PARTITION_REASSIGNMENT,
+            [each for each in targets if each in context.reassigning],
+            lambda states: {each: elect(each, state) for each, state in states.items()},
+            lambda drained: None,
+            then,
+            abandon,
+        )
+
+    def _stays(self, partition: TopicPartition, move: ReplicaAssignment) -> bool:
+        """Whether the partition keeps its leader in phase B."""
+        context = self._core.context
+        state = context.leadership.get(partition)
+        leader = NO_LEADER if state is None else state.leader
+        return leader in move.target and context.is_replica_online(leader, partition)
 
     def _update_assignments(self, moves: _Moves) -> dict[TopicPartition, Exception]:
         """Phase U."""
@@ -315,13 +363,8 @@ class Reassignment:
         return failed
 
     def _move_leaders(self, targets: _Moves) -> None:
-        core, context = self._core, self._core.context
-        staying = {}
-        for partition, target in targets.items():
-            state = context.leadership.get(partition)
-            leader = NO_LEADER if state is None else state.leader
-            if leader in target.replicas and context.is_replica_online(leader, partition):
-                staying[partition] = target
+        core = self._core
+        staying = {each: target for each, target in targets.items() if self._stays(each, target)}
         # So that the leader learns of the new assignment and takes no removed replica into the ISR again.
         self._raise_leader_epochs(staying)
         others = [each for each in targets if each not in staying]

@@ -15,6 +15,7 @@ from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.controller.election_requests import ElectionResult, ElectionType
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import is_tagged
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.elect_leaders import (
@@ -79,4 +80,4 @@ def handle(call: Call[ElectLeadersRequest]) -> None:
         refusal = ElectionResult(ErrorCode.NOT_CONTROLLER)
         respond(dict.fromkeys(partitions, refusal))
         return
-    broker.controller.elect_leaders(partitions, election, on_elected)
+    broker.controller.elect_leaders(partitions, election, on_elected, _is_injected=is_tagged(request))

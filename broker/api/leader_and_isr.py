@@ -1,5 +1,7 @@
 """LeaderAndIsr (key 4, versions 0-7): the controller tells this broker which partitions it leads and follows.
 
+In Odradek's tagged field, a request without partitions announces planned changes of leader.
+
 Versions: 1 whether a replica is new: only then is it made while a log directory is offline (KIP-112); 2 the broker's
 epoch, by which a request meant for its former life is refused, and partitions by topic; 3 replicas that a reassignment
 adds and removes; 4 flexible; 5 topic ids, and whether the request names all partitions (KIP-516); 6 leader recovery
@@ -10,12 +12,13 @@ from __future__ import annotations
 
 import logging
 
-from odradek.broker.replication.become_leader_or_follower import leader_and_isr_error
+from odradek.broker.replication.become_leader_or_follower import is_of_older_controller, leader_and_isr_error
 from odradek.broker.replication.partition import Partition
 from odradek.broker.requests._named_topics import report_internal_topics
 from odradek.broker.requests.cluster_action import is_stale_broker_epoch, require_broker
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import Call, api
+from odradek.network.protocol._replica_tags import PlannedChanges, Reports, carried, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrRequest, LeaderAndIsrResponse
@@ -33,6 +36,8 @@ def handle(call: Call[LeaderAndIsrRequest]) -> LeaderAndIsrResponse:
     request, broker = call.request, call.broker
     if is_stale_broker_epoch(call, request.broker_epoch):
         return leader_and_isr_error(request, call.version, ErrorCode.STALE_BROKER_EPOCH)
+    if (planned := carried(request, PlannedChanges)) is not None:
+        return _take_plan(call, planned)
     report_internal_topics(broker, request)
 
     def on_leadership_change(leaders: list[Partition], followers: list[Partition]) -> None:
@@ -46,7 +51,20 @@ def handle(call: Call[LeaderAndIsrRequest]) -> LeaderAndIsrResponse:
                 partition.leader_epoch,
             )
 
-    return broker.role_changes.become_leader_or_follower(request, call.version, on_leadership_change)
+    response = broker.role_changes.become_leader_or_follower(request, call.version, on_leadership_change)
+    broker.replica_manager.drains.review(request.controller_epoch)
+    return response
+
+
+def _take_plan(call: Call[LeaderAndIsrRequest], planned: PlannedChanges) -> LeaderAndIsrResponse:
+    """The response does not wait for a drain, since an election after a failure may be queued behind it."""
+    request, manager = call.request, call.broker.replica_manager
+    if is_of_older_controller(request, manager.controller_epoch):
+        return leader_and_isr_error(request, call.version, ErrorCode.STALE_CONTROLLER_EPOCH)
+    assert manager.reporter is not None, "a broker that a controller reaches has a channel to it"
+    wake, report = call.broker.holds.wake, manager.reporter.report_drained
+    manager.drains.take(manager.broker_id, request.controller_epoch, planned, wake, report)
+    return LeaderAndIsrResponse(unknown_tags=tags_of(Reports(broker_epoch=request.broker_epoch, is_draining=True)))
 
 
 def elected(broker: BrokerContext, topic: str, index: int, partition: Partition) -> None:

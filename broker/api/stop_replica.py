@@ -25,4 +25,6 @@ def handle(call: Call[StopReplicaRequest]) -> StopReplicaResponse:
     def on_deleted(tp: TopicPartition, leader_epoch: int) -> None:
         resigned(broker, tp.topic, tp.partition, leader_epoch if leader_epoch >= 0 else None)
 
-    return broker.role_changes.stop_replicas(call.request, call.version, on_deleted)
+    response = broker.role_changes.stop_replicas(call.request, call.version, on_deleted)
+    broker.replica_manager.drains.review()
+    return response

@@ -45,13 +45,17 @@ def controlled_shutdown(
         if _is_zookeeper_away():
             logger.warning("giving up the controlled shutdown: ZooKeeper has been unreachable for a session timeout")
             return False
-        if _attempt(config, metadata_cache, broker_epoch(), clock, wrap, together, _is_zookeeper_away):
+        asked = metadata_cache.controller_id
+        outcome = _attempt(config, metadata_cache, broker_epoch(), clock, wrap, together, _is_zookeeper_away)
+        if outcome:
             logger.info("controlled shutdown succeeded")
             return True
         if attempt < attempts:
             logger.info("controlled shutdown attempt %d did not succeed, trying again", attempt)
             until_ms = clock.monotonic_ms() + backoff_ms
             while not _is_zookeeper_away() and (left_ms := until_ms - clock.monotonic_ms()) > 0:
+                if outcome is None and metadata_cache.controller_id not in (None, asked):
+                    break  # a drain gives the last controller time to stop, and its successor need not be waited for
                 pause(clock, min(left_ms, _CHECK_MS))
     logger.warning(
         "proceeding with an unclean shutdown: controlled shutdown did not succeed after %d attempts", attempts
@@ -67,12 +71,13 @@ def _attempt(
     wrap: SocketWrapper | None,
     together: Mapping[int, int] | None,
     is_zookeeper_away: Callable[[], bool],
-) -> bool:
+) -> bool | None:
+    """Whether the broker leads nothing any more; None if no controller has served the request."""
     listener = config.control_plane_listener_name or config.inter_broker_listener_name
     node = metadata_cache.controller_node(listener)
     if node is None:
         logger.info("no controller is known")
-        return False
+        return None
     request = ControlledShutdownRequest(broker_id=config.broker_id, broker_epoch=broker_epoch)
     version = 3 if config.version.at_least("2.4-IV1") else 2 if config.version.at_least("2.2-IV0") else 1
     if together and version >= 3:
@@ -93,7 +98,7 @@ def _attempt(
             response = connection.call(request, version)
     except (ConnectionFailed, ProtocolError) as error:
         logger.info("controlled shutdown request to controller %d failed: %s", node.id, error)
-        return False
+        return None
     finally:
         watch.request_stop()
     if response.error_code != ErrorCode.NONE:
@@ -102,7 +107,7 @@ def _attempt(
             node.id,
             ErrorCode.of(response.error_code).name,
         )
-        return False
+        return None
     remaining = [f"{entry.topic_name}-{entry.partition_index}" for entry in response.remaining_partitions]
     if remaining:
         logger.info("this broker still leads %d partitions: %s", len(remaining), ", ".join(remaining[:10]))

@@ -26,6 +26,7 @@ from odradek.broker.replication._leader_appender import LeaderAppender, _Write
 from odradek.broker.replication._repair.peers import Peers
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.drains import Drains
 from odradek.broker.replication._replica.remote_tier import RemoteTier
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
@@ -124,6 +125,7 @@ class ReplicaManager:
         self._scheduler = scheduler
         self._action_queue = action_queue
         self.appender = LeaderAppender(partitions, delayed, replica_metrics, self._action_queue)
+        self.drains = Drains(partitions, delayed, clock, scheduler)
         self._checkpointing = False
         self._checkpoints_due: set[str] = set()  # lock-free: single operations, and a checkpoint may be repeated
         self.reporter: Reporter | None = None

@@ -77,8 +77,11 @@ class ProduceGroups:
                 declined.append(request)
             except Exception as error:
                 fail_request(request, broker, error)
+        (admitted := broker.replica_manager.drains.admitted).update(checked)
         if (gate := gate_of(broker)) is not None:
-            checked = list(filterfalse(partial(self._is_held, gate), checked))
+            held = set(filter(partial(self._is_held, gate), checked))
+            admitted.difference_update(held)
+            checked = list(filterfalse(held.__contains__, checked))
         if any(map(has_more, checked)) and not broker.replica_manager.disks.has_several:
             broker.read_ahead.gather(checked, self._terms_if_certain, partial(self._admit_next, routes, budget, gate))
         if len(requests) > 1 and broker.replica_manager.disks.has_several:
@@ -115,10 +118,13 @@ class ProduceGroups:
                     ready.append(produce)
             except Exception as error:
                 fail_request(produce.request, broker, error)
-        waits = append(broker, ready)
-        if began_ns:
-            share_time([produce.request for produce in ready], began_ns)
-        finish(broker, ready, waits)
+        try:
+            waits = append(broker, ready)
+            if began_ns:
+                share_time([produce.request for produce in ready], began_ns)
+            finish(broker, ready, waits)
+        finally:
+            broker.replica_manager.drains.admitted.difference_update(checked)
         if broker.action_queue.actions:
             broker.action_queue.run()
 

@@ -6,6 +6,7 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 |--------------------------------------|----------------------------------------------------------------|
 | LeaderAndIsr request                 | empty: the controller takes `Reports`                          |
 | its partitions                       | `Guidance`, unless that is the default                         |
+| the same request without partitions  | `PlannedChanges`                                               |
 | LeaderAndIsr response                | `Reports`                                                      |
 | AlterPartition request               | `Reports`                                                      |
 | its response                         | empty, if it has `handovers`: the controller takes those       |
@@ -17,6 +18,7 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | partitions of its response           | `LogSummary`, also from a follower                             |
 | the same request without topics      | `DiskNotice`                                                   |
 | its response                         | `Duties`                                                       |
+| ElectLeaders request                 | empty: an injected fault, so the leaders do not drain          |
 | DescribeLogDirs request              | empty: the client takes `HeldBack`                             |
 | its response                         | `HeldBack`                                                     |
 | DeleteRecords request without topics | `GiveUp`                                                       |
@@ -156,6 +158,30 @@ class Handover(Struct):
     successors: list[int] = array(int32)
 
 
+class PlannedChange(Struct):
+    """The leader in `leader_epoch` is to be replaced by `successor`."""
+
+    topic: str = string()
+    partition: int = int32()
+    leader_epoch: int = int32()
+    successor: int = int32()
+
+
+class PlannedChanges(Message, flexible=0):
+    """From the controller, first to their successor and then to their leader."""
+
+    number: int = int64()
+    changes: list[PlannedChange] = array(PlannedChange)
+
+
+class Drained(Struct):
+    """From a leader: these of the `PlannedChanges` can now take place."""
+
+    controller_epoch: int = int32()
+    number: int = int64()
+    changes: list[PlannedChange] = array(PlannedChange)
+
+
 class Reports(Message, flexible=0):
     broker_epoch: int = int64()
     replicas: list[Report] = array(Report)
@@ -165,6 +191,9 @@ class Reports(Message, flexible=0):
     """Their disk does not respond. Each leaves its ISR if another member is online, which then leads."""
     epochs: list[EpochWish] = array(EpochWish, tag=1)
     handovers: list[Handover] = array(Handover, tag=2)
+    is_draining: bool = boolean(tag=3)
+    """It has taken the request's `PlannedChanges`."""
+    drained: list[Drained] = array(Drained, tag=4)
 
 
 class FullReplica(Struct):
@@ -303,4 +332,4 @@ def is_tagged(carrier: Struct) -> bool:
 def carried(carrier: Struct, kind: type[T]) -> T | None:
     """Raises `ProtocolError`."""
     data = None if carrier.unknown_tags is None else carrier.unknown_tags.get(TAG)
-    return None if data is None else kind.decode(data, 0)
+    return kind.decode(data, 0) if data else None

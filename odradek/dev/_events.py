@@ -17,6 +17,7 @@ from odradek.dev.polling import wait_until
 from odradek.dev.topics import _client
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata
+from odradek.network.protocol._replica_tags import MARK
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages import alter_partition_reassignments as reassignments
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
@@ -37,7 +38,10 @@ def leader(cluster: DevCluster, clock: Clock, topic: str, partition: int) -> int
 
 
 def move_leader(cluster: DevCluster, clock: Clock, topic: str, partition: int, to: int | None) -> int:
-    """Make `to`, or another in-sync replica, the preferred leader and elect it. Returns the new leader."""
+    """Make `to`, or another in-sync replica, the preferred leader and elect it. Returns the new leader.
+
+    The leader does not drain first, so that clients meet the errors that they would meet on Kafka.
+    """
     found = _settled(cluster, clock, topic, partition, lambda _: True, "has no running leader")
     others = [each for each in found.replicas if each != found.leader and cluster.broker(each).is_active]
     if to == found.leader:
@@ -55,7 +59,8 @@ def move_leader(cluster: DevCluster, clock: Clock, topic: str, partition: int, t
         response = client.call_controller(reassignments.AlterPartitionReassignmentsRequest(topics=topics))
         for each in (response, *response.responses[0].partitions) if response.responses else (response,):
             check_code(each.error_code, each.error_message, f"{topic}-{partition}")
-        election = ElectLeadersRequest(topic_partitions=[TopicPartitions(topic=topic, partitions=[partition])])
+        wanted = [TopicPartitions(topic=topic, partitions=[partition])]
+        election = ElectLeadersRequest(topic_partitions=wanted, unknown_tags=MARK)
 
         def is_elected(now: PartitionMetadata) -> bool:
             if now.leader != target:

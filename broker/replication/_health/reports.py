@@ -25,6 +25,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import (
     Doubt,
+    Drained,
     EpochStart,
     EpochWish,
     Handover,
@@ -132,6 +133,7 @@ class Reporter:
         self._due: dict[Partition, None] = {}
         self._repeated: dict[Partition, None] = {}
         self._stalled: list[TopicPartition] = []
+        self._drained: list[Drained] = []
         self._in_flight = self._will_repeat = False
         self._is_handing_over = False  # lock-free: one request at a time sets this and the next
         self._ignoring_epoch: int | None = None
@@ -162,6 +164,12 @@ class Reporter:
                 self._due.update(dict.fromkeys(partitions))
             self._maybe_send()
 
+    def report_drained(self, drained: Drained) -> None:
+        """Does not block. This is not repeated, since the controller waits for it only briefly."""
+        with self._lock:
+            self._drained.append(drained)
+        self._maybe_send()
+
     def report_stall(self) -> None:
         """Does not block. Stalls are sent with the repetitions, so a second lies between two reports of one."""
         if not (self._will_repeat or self._in_flight):
@@ -169,13 +177,16 @@ class Reporter:
 
     def _maybe_send(self) -> None:
         with self._lock:
-            if self._in_flight or not (self._due or self._stalled):
+            if self._in_flight or not (self._due or self._stalled or self._drained):
                 return
             due, stalled, self._due, self._stalled, self._in_flight = self._due, self._stalled, {}, [], True
-        request = partial(self._request, due, stalled)
+            drained, self._drained = self._drained, []
+        request = partial(self._request, due, stalled, drained)
         self._channel.send(ApiKey.ALTER_PARTITION, lambda _: request(), lambda _: self._on_response(due))
 
-    def _request(self, due: Iterable[Partition], stalled: list[TopicPartition]) -> AlterPartitionRequest:
+    def _request(
+        self, due: Iterable[Partition], stalled: list[TopicPartition], drained: list[Drained]
+    ) -> AlterPartitionRequest:
         epoch, free = self._broker_epoch(), []
         for partition in due:
             if is_outdated_leader(partition.replica.state):
@@ -186,6 +197,7 @@ class Reporter:
                 when_free(partition, partial(self.report, partition))
         reports = reports_of(epoch, free)
         reports.stalled = [StalledReplica(topic=topic, partition=number) for topic, number in stalled]
+        reports.drained = drained
         return self._carrying(reports)
 
     def _carrying(self, reports: Reports) -> AlterPartitionRequest:

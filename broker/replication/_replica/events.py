@@ -131,6 +131,22 @@ class AppendsFenced(NamedTuple):
     fence: int
 
 
+class DrainBegun(NamedTuple):
+    """The controller plans to replace the leader of this epoch."""
+
+    leader_epoch: int
+
+
+class Chosen(NamedTuple):
+    """The controller plans to make it the successor of the leader of this epoch."""
+
+    leader_epoch: int
+
+
+class DrainEnded(NamedTuple):
+    """The time for a planned change is up, or another controller has taken over."""
+
+
 class EpochAssigned(NamedTuple):
     """A program has assigned `Partition.leader_epoch`. The broker itself never does."""
 
@@ -140,4 +156,5 @@ class EpochAssigned(NamedTuple):
 Event = (
     Started | Told | Leads | Follows | LeaderGone | Cleared | IsrChanged | IsrCommitted | LostRecords | DamageFound
     | Disputes | HistoryFound | Fetched | StoreCompared | StoreAdopted | EpochNeeded | AppendsFenced | EpochAssigned
+    | DrainBegun | Chosen | DrainEnded
 )  # fmt: skip

@@ -11,6 +11,7 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER
@@ -19,6 +20,7 @@ from odradek.broker.replication._replica.acknowledged import Acknowledged
 from odradek.broker.replication._replica.events import Event, Finding
 from odradek.broker.replication._replica.state import (
     Dispute,
+    Drain,
     Membership,
     ReplicaState,
     Role,
@@ -36,7 +38,9 @@ _WAIT_BY_DOUBT = {Doubt.NONE: StoreWait.NONE, Doubt.UNSURE: StoreWait.BRIEF, Dou
 
 def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
     found = {Finding.CREATED: Doubt.NONE, Finding.MISSING: Doubt.LOST, Finding.REASSIGNED: state.doubt or Doubt.UNSURE}
+    is_replaced = state.drain is Drain.DRAINING and told.leader_epoch > state.leader_epoch and not told.is_leader
     state = state._replace(
+        drain=Drain.HANDED_OVER if is_replaced else state.drain,
         told_epoch=told.leader_epoch,
         guidance=told.guidance,
         unclean_epoch=max(state.unclean_epoch, told.guidance.unclean_epoch),
@@ -83,11 +87,11 @@ def _needed_wait(state: ReplicaState) -> StoreWait:
 
 
 def _under(state: ReplicaState, leader_id: int, leader_epoch: int) -> ReplicaState:
-    return state._replace(leader_id=leader_id, leader_epoch=leader_epoch, dispute=None, led_up_to=-1)
+    return state._replace(leader_id=leader_id, leader_epoch=leader_epoch, drain=Drain.NONE, dispute=None, led_up_to=-1)
 
 
 def _lose_leader(state: ReplicaState, gone: events.LeaderGone) -> ReplicaState:
-    return state._replace(leader_id=NO_LEADER, leader_epoch=gone.leader_epoch)
+    return state._replace(leader_id=NO_LEADER, leader_epoch=gone.leader_epoch, drain=Drain.NONE)
 
 
 def _step_down(state: ReplicaState, gone: events.LeaderGone) -> ReplicaState:
@@ -95,7 +99,17 @@ def _step_down(state: ReplicaState, gone: events.LeaderGone) -> ReplicaState:
 
 
 def _clear(state: ReplicaState, _: events.Cleared) -> ReplicaState:
-    return state._replace(leader_id=None, membership=Membership.UNKNOWN, dispute=None)
+    return state._replace(leader_id=None, drain=Drain.NONE, membership=Membership.UNKNOWN, dispute=None)
+
+
+def _plan(drain: Drain, state: ReplicaState, planned: events.DrainBegun | events.Chosen) -> ReplicaState:
+    """The ISR is not checked: the controller has chosen from it, and may know of a change first."""
+    is_current = state.leader_epoch == state.told_epoch == planned.leader_epoch
+    return state._replace(drain=drain) if is_current else state
+
+
+def _resume(state: ReplicaState, _: events.DrainEnded) -> ReplicaState:
+    return state if state.drain is Drain.HANDED_OVER else state._replace(drain=Drain.NONE)
 
 
 def _lose(state: ReplicaState, _: object) -> ReplicaState:
@@ -126,6 +140,7 @@ def _row(role: Role, own: dict[type, Callable[[ReplicaState, Any], ReplicaState]
         events.Told: (role, _told),
         events.IsrChanged: (role, _isr_changed),
         events.LostRecords: (role, _lose),
+        events.DrainEnded: (role, _resume),
         events.AppendsFenced: (role, lambda state, event: state._replace(fence=event.fence)),
         events.EpochAssigned: (role, lambda state, event: state._replace(leader_epoch=event.leader_epoch)),
         **{event: (role, effect) for event, effect in own.items()},
@@ -140,6 +155,7 @@ TABLE: dict[Role, Row] = {
         {
             events.Disputes: lambda state, event: state._replace(dispute=Dispute(*event)),
             events.HistoryFound: _with_history,
+            events.Chosen: partial(_plan, Drain.CHOSEN),
             events.Fetched: lambda state, _: state._replace(store_wait=StoreWait.NONE),
         },
     ),
@@ -148,6 +164,7 @@ TABLE: dict[Role, Row] = {
         {
             events.IsrCommitted: lambda state, event: state._replace(has_eligible=event.has_eligible),
             events.DamageFound: _lose,
+            events.DrainBegun: partial(_plan, Drain.DRAINING),
             events.StoreCompared: lambda state, event: state._replace(store_wait=event.wait),
             events.StoreAdopted: lambda state, event: state._replace(led_from=event.end_offset),
             events.EpochNeeded: lambda state, event: state._replace(wanted_epoch=event.epoch),
@@ -211,4 +228,4 @@ class Replica:
     def _set(self, state: ReplicaState) -> None:
         self.state, self.leader_epoch, self.is_leader = state, state.leader_epoch, state.role is Role.LEADER
         self.may_serve = may_serve(state)
-        self.takes_writes = self.may_serve and self.is_leader
+        self.takes_writes = self.may_serve and self.is_leader and state.drain is not Drain.HANDED_OVER

@@ -45,6 +45,18 @@ class StoreWait(IntEnum):
     UNTIL_COMPARED = 3
 
 
+class Drain(Enum):
+    """The replica's part in a planned change of leader: see `drains.py`."""
+
+    NONE = auto()
+    DRAINING = auto()
+    """It leads, and has producers' writes wait."""
+    HANDED_OVER = auto()
+    """It has drained, and has been told of another leader. It appends nothing, however long its new role takes."""
+    CHOSEN = auto()
+    """It follows, and is about to lead."""
+
+
 class Dispute(NamedTuple):
     """`leader` lacks committed records that this replica has from `offset` on."""
 
@@ -58,6 +70,7 @@ class ReplicaState(NamedTuple):
     leader_id: int | None = None
     """This is None without a role, and `NO_LEADER` for a candidate."""
     leader_epoch: int = -1
+    drain: Drain = Drain.NONE
 
     # How far its log can be trusted.
     doubt: Doubt = Doubt.NONE

@@ -56,10 +56,13 @@ def _finish_on_loop(broker: BrokerContext, produce: Produce) -> None:
 
 def finish_alone(broker: BrokerContext, produce: Produce) -> None:
     """Append one request and respond to it, or hold it. The caller's thread runs the action queue afterwards."""
-    if (gate := gate_of(broker)) is not None and gate.holds(produce):
-        return
-    produces = (produce,)
-    finish(broker, produces, append(broker, produces))
+    produces, admitted = (produce,), broker.replica_manager.drains.admitted
+    admitted.add(produces)
+    try:
+        if (gate := gate_of(broker)) is None or not gate.holds(produce):
+            finish(broker, produces, append(broker, produces))
+    finally:
+        admitted.discard(produces)
 
 
 def _needs_all_replicas(produce: Produce) -> bool:

@@ -4,6 +4,7 @@
 |---|---|---|
 | a partition that this broker has yet to learn of | `holds_for_partitions` | the partition is unknown |
 | an `Obstacle` of a partition that this broker leads | `Gate` | the obstacle decides |
+| a planned change of the partition's leader, which is also an `Obstacle` | `Gate` | the append takes its course |
 
 A held request blocks its connection, and is later dispatched again whole. So the decision comes before any of its
 partitions is appended, and before any request behind it is gathered.
@@ -42,29 +43,35 @@ class Obstacle(NamedTuple):
     key: Hashable
     has_ended: Callable[[], bool]
     """The key and the test are those of a cause in `Holds`."""
-    refusal: ApiError
-    """The error of a batch that cannot wait."""
+    refusal: ApiError | None = None
+    """The error of a batch that cannot wait. Without one, such a batch is appended."""
 
 
 def gate_of(broker: BrokerContext) -> Gate | None:
-    """None while no partition can have an obstacle, which is the rule."""
-    guard = broker.replica_manager.appender.guard
-    return None if guard is None else Gate(broker, guard)
+    """None while no partition can have an obstacle, which is the rule. The requests must be in `Drains.admitted`."""
+    replicas = broker.replica_manager
+    guard = replicas.appender.guard
+    return Gate(broker, guard) if guard is not None or replicas.drains.pauses else None
 
 
 class Gate:
     """Decides on the requests that one thread is about to append together, in their order."""
 
-    def __init__(self, broker: BrokerContext, guard: Guard) -> None:
+    def __init__(self, broker: BrokerContext, guard: Guard | None) -> None:
         self._holds, self._news = broker.holds, broker.client_faults
-        self._guard = guard
+        self._guard, self._pauses = guard, broker.replica_manager.drains.pauses
         self._passed_bytes = 0
 
-    def _obstacle(self, partition: Partition) -> Obstacle | None:
-        """All reasons to wait for a partition are here."""
-        if (shortage := self._guard.shortage(partition, self._passed_bytes)) is not None:
+    def _obstacle(self, partition: Partition, acks: int) -> Obstacle | None:
+        """All reasons to wait for a partition are here.
+
+        A write with `acks=0` passes a drain: nobody could tell its producer to repeat it at the successor.
+        """
+        if self._guard is not None and (shortage := self._guard.shortage(partition, self._passed_bytes)) is not None:
             key = _ROOM, partition.topic_partition
             return Obstacle(key, partial(self._guard.has_room, partition, partial(self._holds.wake, key)), shortage)
+        if (pause := self._pauses.get(partition)) is not None and (acks or not partition.is_leader):
+            return None if pause.has_ended() else Obstacle(pause, pause.has_ended)
         return None
 
     def passes(self, produce: Produce) -> bool:
@@ -78,13 +85,14 @@ class Gate:
         causes = {each.key: each.has_ended for each in obstacles.values()}
         if self._holds.hold(produce.request, causes, sender=_writer_of(produce), is_contested=True):
             return True
-        for refusal in (each.refusal for each in obstacles.values() if self._news.is_new(each.refusal.message)):
+        refusals = {route: each.refusal for route, each in obstacles.items() if each.refusal is not None}
+        for refusal in (each for each in refusals.values() if self._news.is_new(each.message)):
             logger.warning("refusing producers that cannot wait: %s", refusal)
         for batches in (topic.batches for topic in produce.topics):
-            for route in obstacles.keys() & batches.keys():
+            for route in refusals.keys() & batches.keys():
                 log = None if route.partition is None else route.partition.log
                 if log is not None and not is_stored(log, batches[route]):
-                    batches[route] = refused(batches[route].data, obstacles[route].refusal)
+                    batches[route] = refused(batches[route].data, refusals[route])
             self._passed_bytes += sum(len(each.data) for each in batches.values() if not each.traits & REFUSED)
         return False
 
@@ -94,7 +102,7 @@ class Gate:
         for route, batch in (each for topic in produce.topics for each in topic.batches.items()):
             if route.partition is not None and not batch.traits & REFUSED:
                 size += len(batch.data)
-                if (obstacle := self._obstacle(route.partition)) is not None:
+                if (obstacle := self._obstacle(route.partition, produce.acks)) is not None:
                     found[route] = obstacle
         if not found:
             self._passed_bytes += size

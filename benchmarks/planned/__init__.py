@@ -1,0 +1,1 @@
+"""What producers lose, repeat and wait for when leaders are replaced on purpose."""

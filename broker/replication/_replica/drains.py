@@ -1,0 +1,163 @@
+"""A broker's part in a planned change of leader, which `controller/_drains.py` orders.
+
+The leader *drains* the partition. Producers' writes wait, and it reports to the controller once the successor has all
+that they wrote earlier, and those writes have their responses. Markers and coordinators' records are still appended.
+The successor, a follower, has writes wait too: if it refused a producer's first batch and accepted the second, the
+first would be lost.
+
+Nothing here takes a partition's lock or touches a disk.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from odradek.broker.replication._replica import events
+from odradek.broker.replication._replica.state import Drain
+from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.partitions import Partitions
+from odradek.broker.replication.purgatories import DelayedOperations
+from odradek.controller._drains import DRAIN_MS, EXPECT_MS, PATIENCE_MS
+from odradek.log._directory.admission import GO, Use
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Drained, PlannedChange, PlannedChanges
+from odradek.timer.clock import Clock
+from odradek.timer.purgatory import Watched
+from odradek.timer.scheduler import Scheduler
+
+_LOOK_MS: Final = 2
+_TOGETHER_MS: Final = 50
+"""For this long, drained partitions wait for the others of their order, so that one election moves them all."""
+
+
+@dataclass(slots=True, eq=False)
+class Pause:
+    """The time in which one partition has writes wait. It is their key in `Holds`."""
+
+    partition: Partition
+    controller_epoch: int
+    until_ms: int
+    clock: Clock
+    wake: Callable[[Hashable], None]
+    is_over: bool = False
+
+    def has_ended(self) -> bool:
+        """This does not depend on a timer that may be late."""
+        is_changing = self.partition.replica.state.drain is not Drain.NONE
+        return self.is_over or not is_changing or self.clock.monotonic_ms() >= self.until_ms
+
+
+@dataclass(slots=True)
+class _Order:
+    """What the leader has yet to report of one request. One task at a time uses it."""
+
+    controller_epoch: int
+    number: int
+    left: list[tuple[PlannedChange, Pause]]
+    report: Callable[[Drained], None]
+    began_ms: int
+    appending: set[Hashable]
+    """Of `Drains.admitted`, those that may have come before the pauses."""
+    done: list[PlannedChange]
+    ends: dict[Pause, int] | None = None
+    """The log end offsets once those have been appended."""
+
+
+class Drains:
+    """Thread-safe."""
+
+    def __init__(self, partitions: Partitions, delayed: DelayedOperations, clock: Clock, scheduler: Scheduler) -> None:
+        self.pauses: dict[Partition, Pause] = {}
+        """This is empty unless a leader is about to change. Reading it needs no lock."""
+        self.admitted: set[Hashable] = set()
+        """A thread adds a Produce request before it looks at `pauses`, and removes it when it is appended or held.
+
+        Lock-free: each operation is one step.
+        """
+        self._partitions = partitions
+        self._waiting_writes = delayed.produce
+        self._has_waiting_writes = Watched(delayed.produce)
+        self._clock = clock
+        self._scheduler = scheduler
+        self._lock = threading.Lock()
+
+    def take(
+        self,
+        broker_id: int,
+        controller_epoch: int,
+        planned: PlannedChanges,
+        wake: Callable[[Hashable], None],
+        report: Callable[[Drained], None],
+    ) -> None:
+        """`wake` gets each pause at its end. A leader reports each change once, when a longer wait would not help."""
+        self.review(controller_epoch)
+        is_successor, now_ms = all(each.successor == broker_id for each in planned.changes), self._clock.monotonic_ms()
+        event, length_ms = (events.Chosen, EXPECT_MS) if is_successor else (events.DrainBegun, DRAIN_MS)
+        left, done = [], []
+        with self._lock:
+            for change in planned.changes:
+                if (partition := self._begin(change, event(change.leader_epoch))) is None:
+                    done.append(change)
+                else:  # a pause that is under way is not made longer
+                    pause = Pause(partition, controller_epoch, now_ms + length_ms, self._clock, wake)
+                    left.append((change, self.pauses.setdefault(partition, pause)))
+        self._scheduler.schedule_once("end-drains", self.review, now_ms + length_ms + 1 - self._clock.monotonic_ms())
+        if not is_successor:
+            self._look(_Order(controller_epoch, planned.number, left, report, now_ms, self.admitted.copy(), done))
+
+    def review(self, controller_epoch: int = 0) -> None:
+        """End the pauses whose time is up, whose replica has another role, or that an earlier controller ordered."""
+        with self._lock:
+            ended = [it for it in self.pauses.values() if it.controller_epoch < controller_epoch or it.has_ended()]
+            for pause in ended:
+                pause.partition.replica.take(events.DrainEnded())
+                pause.is_over = True
+                del self.pauses[pause.partition]
+            if not self.pauses:
+                self.pauses.clear()  # a dict keeps the table of its largest size otherwise
+        for pause in ended:
+            pause.wake(pause)
+
+    def _begin(self, change: PlannedChange, event: events.Event) -> Partition | None:
+        """Returns None if the change is outdated, or the partition's disk is stalled."""
+        tp = TopicPartition(change.topic, change.partition)
+        partition = self._partitions.get(tp)
+        if partition is None or self._partitions.availability.admit(Use.APPEND, tp) is not GO:
+            return None
+        return None if partition.replica.take(event).drain is Drain.NONE else partition
+
+    def _look(self, order: _Order) -> None:
+        waited_ms = self._clock.monotonic_ms() - order.began_ms
+        order.appending &= self.admitted
+        if waited_ms >= PATIENCE_MS:
+            self.admitted -= order.appending  # they are stuck, and must not delay later drains too
+        if not order.appending and order.ends is None:
+            order.ends = {pause: log.log_end_offset for _, pause in order.left if (log := pause.partition.log)}
+        left, order.left = order.left, []
+        for change, pause in left:
+            if waited_ms >= PATIENCE_MS or pause.has_ended() or self._is_drained(order, pause, change.successor):
+                order.done.append(change)
+            else:
+                order.left.append((change, pause))
+        if order.done and (not order.left or waited_ms >= _TOGETHER_MS):
+            done, order.done = order.done, []
+            order.report(Drained(controller_epoch=order.controller_epoch, number=order.number, changes=done))
+        if order.left:
+            self._scheduler.schedule_once("drain", partial(self._look, order), _LOOK_MS + len(order.left) // 100)
+
+    def _is_drained(self, order: _Order, pause: Pause, successor: int) -> bool:
+        if order.ends is None:
+            return False
+        partition, end = pause.partition, order.ends.get(pause, 0)
+        log, follower, tp = partition.log, partition.remote_replicas.get(successor), partition.topic_partition
+        if log is None or follower is None:
+            return True
+        is_committed = log.high_watermark >= end
+        if follower.log_end_offset < end and not is_committed:
+            return False
+        self._waiting_writes.check_and_complete(tp)  # the thread that moved the high watermark may not have got to it
+        return is_committed or not self._has_waiting_writes(tp)

@@ -1,0 +1,12 @@
+"""Planned changes of leader: `python -m tests.simulation.planned SEED [COUNT]`."""
+
+from tests.simulation.planned.run import run
+from tests.simulation.real.run import freeze_modules
+from tests.simulation.seeds import fix_hashes, run_seeds, seeds_parser
+from tests.simulation.tiered.run import import_tiering
+
+if __name__ == "__main__":
+    fix_hashes(__package__)
+    import_tiering()
+    freeze_modules()
+    raise SystemExit(run_seeds(seeds_parser(__package__).parse_args(), run))

@@ -1,0 +1,36 @@
+"""Mutants of the drain: `python -m tests.simulation.planned.mutations [--seeds N] [NAME...]`."""
+
+from odradek.broker.replication._replica import drains, events, machine
+from odradek.broker.replication._replica.state import Role
+from odradek.controller import _drains
+from tests.simulation.invariants import Invariant
+from tests.simulation.planned.run import run
+from tests.simulation.planted import Mutations
+from tests.simulation.real.run import freeze_modules
+from tests.simulation.seeds import find_mutants, fix_hashes
+from tests.simulation.tiered.run import import_tiering
+
+MUTATIONS = Mutations()
+mutation = MUTATIONS.add
+
+
+@mutation(Invariant.PLANNED_CHANGES)
+def no_leader_drains(patch):
+    patch.setattr(_drains.Drains, "begin", lambda *_: set())
+
+
+@mutation(Invariant.PLANNED_CHANGES)
+def a_leader_does_not_wait_for_its_successor(patch):
+    patch.setattr(drains.Drains, "_is_drained", lambda *_: True)
+
+
+@mutation(Invariant.IDEMPOTENCE)
+def a_successor_holds_nothing(patch):
+    patch.setitem(machine.TABLE[Role.FOLLOWER], events.Chosen, (Role.FOLLOWER, lambda state, _: state))
+
+
+if __name__ == "__main__":
+    fix_hashes(__spec__.name)
+    import_tiering()
+    freeze_modules()
+    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, lambda name, seed: run(seed)))

@@ -1,0 +1,268 @@
+"""Drains whose course the tests decide. Broker 1 leads, broker 2 is preferred, and broker 4 is the controller."""
+
+import logging
+from collections import Counter
+
+import pytest
+
+from odradek.broker.api import leader_and_isr
+from odradek.broker.replication._replica.state import Drain
+from odradek.broker.replication.become_leader_or_follower import RoleChanges
+from odradek.broker.replication.follower.fetcher import ReplicaFetcher
+from odradek.broker.requests._produce import appending
+from odradek.broker.turns import produce
+from odradek.controller._drains import Drains
+from odradek.controller.event_manager import ControllerState
+from odradek.network.protocol._replica_tags import MARK
+from odradek.network.protocol.errors import ErrorCode as E
+from odradek.network.protocol.messages.create_topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreateTopicsRequest,
+)
+from tests.simulation.planned.run import CONFIG
+from tests.simulation.planned.site import PlannedSite
+from tests.simulation.real.brokers import Cluster
+from tests.simulation.real.scripted_site import TP
+from tests.simulation.real.test_holds import AT_ONCE_MS, Holding
+from tests.simulation.tiered.run import import_tiering
+from tests.support import wire
+
+MOVED = {E.NOT_LEADER_OR_FOLLOWER}
+
+
+class Scripted(PlannedSite):
+    send, answer = Holding.send, Holding.answer
+
+    def hold_back(self, *numbers):
+        """These followers fetch nothing until the returned list is emptied."""
+        held = [self.cluster.brokers[each].server.replica_manager.partitions for each in numbers]
+        fetch = ReplicaFetcher._fetch
+        self.patch(ReplicaFetcher, "_fetch", lambda fetcher: fetcher._partitions not in held and fetch(fetcher))
+        self.pause(300)
+        return held
+
+    def delay(self, owner, name, ms, applies=lambda *_: True):
+        original, sleep = getattr(owner, name), self.cluster.runtime.sleep
+        self.patch(owner, name, lambda *given: (applies(*given) and sleep(ms), original(*given))[1])
+
+    def write(self, value, acks=1, broker=1, wait_ms=AT_ONCE_MS, **producer):
+        request = wire.produce_request(TP.topic, wire.batch([value], **producer), acks=acks)
+        return self.send(broker, request, 9, wait_ms)
+
+    def until_draining(self, number=1):
+        self.wait(lambda: self.drain_of(number) is Drain.DRAINING)
+
+    def finished(self, order):
+        self.wait(lambda: order.done)
+        return order
+
+
+@pytest.fixture
+def site(tmp_path, caplog):
+    import_tiering()
+    caplog.set_level(logging.CRITICAL)
+    with Cluster(0, tmp_path, 4, CONFIG | {"replica.fetch.backoff.ms": "20"}) as cluster:
+        site = Scripted(cluster, Counter())
+        site.install((4, 1, 2, 3))
+        site.prefer(2)
+        yield site
+
+
+def rebalance(site):
+    controller = site.cluster.brokers[4].server.controller
+    controller._core.enqueue("Rebalance", ControllerState.AUTO_LEADER_BALANCE, controller._elections.rebalance)
+
+
+def order_under_the_next_controller(site):
+    site.cluster.runtime.pause(site.cluster.brokers[4].process)
+    site.order_by_znode()
+    site.kill(4)
+
+
+ORDERS = {
+    "ElectLeaders": Scripted.order_election,
+    "znode": Scripted.order_by_znode,
+    "znode at a failover": order_under_the_next_controller,
+    "rebalance": rebalance,
+    "stop": lambda site: site.cluster.brokers[1].stop(),
+    "reassignment": lambda site: site.order_move([2, 3]),
+}
+
+
+@pytest.mark.parametrize("order", ORDERS)
+def test_the_successor_gets_the_whole_log_and_later_writes_are_not_appended(site, order):
+    held = site.hold_back(2)
+    early, waiting = site.write(b"early"), site.write(b"waiting", acks=-1)
+    ORDERS[order](site)
+    site.until_draining()
+    late = site.write(b"late")
+    assert (early.codes, waiting.codes, late.codes, site.state.leader) == (set(), None, None, 1)
+    held.clear()
+    site.pause(500)
+    assert (site.state.leader, waiting.codes, site.served()) == (2, set(), [b"early", b"waiting"])
+    assert late.codes == MOVED or (order == "stop" and late.connection.closed)
+    assert set(site.state.isr) == ({2, 3} if order in ("stop", "reassignment") else {1, 2, 3})
+
+
+def test_a_cancelled_move_drains_a_new_replica_that_leads(site):
+    site.reassign([1, 2])
+    site.rest()
+    held = site.hold_back(3)
+    site.reassign([4, 3, 2])
+    site.wait(lambda: 4 in site.state.isr)
+    assert site.finished(site.order_election()).codes == set()
+    held.append(site.cluster.brokers[2].server.replica_manager.partitions)
+    site.pause(300)
+    assert site.write(b"early", broker=4).codes == set()
+    order = site.order_move(None)
+    site.until_draining(4)
+    held.pop()
+    assert (site.finished(order).codes, site.state.leader, site.served()) == (set(), 2, [b"early"])
+
+
+def test_a_slow_follower_delays_the_election_only_for_writes_that_wait_for_it(site):
+    site.hold_back(3)
+    site.write(b"early")
+    assert site.finished(site.order_election()).ms < AT_ONCE_MS
+    site.prefer(1)
+    waiting = site.write(b"waiting", acks=-1, broker=2)
+    assert 700 < site.finished(site.order_election()).ms < 1_000
+    assert (site.state.leader, site.answer(waiting).codes) == (1, MOVED)
+
+
+def test_a_successor_that_does_not_catch_up_is_elected_before_writes_resume(site):
+    site.hold_back(2)
+    site.write(b"early")
+    order = site.order_election()
+    site.until_draining()
+    late = site.answer(site.write(b"late"))
+    assert (site.finished(order).codes, site.state.leader, late.codes, late.ms < 1_000) == (set(), 2, MOVED, True)
+
+
+@pytest.mark.parametrize("frozen", [1, 2])
+def test_a_frozen_broker_delays_the_election_by_less_than_two_seconds(site, frozen):
+    site.cluster.runtime.pause(site.cluster.brokers[frozen].process)
+    site.write(b"early")
+    order = site.finished(site.order_election())
+    assert (order.codes, site.state.leader, order.ms < 2_000) == (set(), 2, True)
+
+
+def test_without_a_handover_held_requests_are_appended_whole_and_in_order(site):
+    other = CreatableTopic(name="other", num_partitions=-1, replication_factor=-1)
+    other.assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=[1])]
+    site.ask(4, CreateTopicsRequest(topics=[other], timeout_ms=3_000), 4)
+    (other_log,) = site.cluster.brokers[1].server.log_manager.logs_by_topic("other")
+    values = [b"%d" % each for each in range(6)]
+    site.delay(Drains, "take_report", 5_000)
+    site.order_election()
+    site.until_draining()
+    assert site.send(1, wire.produce_request("other", wire.batch([b"bystander"])), 9).codes == set()
+
+    def send(client):
+        connection, began_ms = client.connection(1), client.clock.monotonic_ms()
+        for value in values:
+            request = wire.produce_request("other", wire.batch([value]), acks=1)
+            request.topic_data += wire.produce_request(TP.topic, wire.batch([value])).topic_data
+            connection.send_request(request, 9)
+        client.pause(300)
+        ends = site.log(1).log_end_offset, other_log.log_end_offset
+        topics = [topic for _ in values for topic in connection.receive_response().responses]
+        return ends, {each.partition_responses[0].error_code for each in topics}, client.clock.monotonic_ms() - began_ms
+
+    ends, codes, ms = site.run(send)
+    assert (ends, codes, ms < 1_000, site.served()) == ((0, 1), {E.NONE}, True, values)
+    assert site.drain_of(1) is Drain.NONE
+
+
+def test_a_drain_refuses_nothing(site):
+    site.delay(Drains, "take_report", 5_000)
+    site.order_election()
+    site.until_draining()
+    request = wire.produce_request(TP.topic, wire.batch([b"acks=0"]), acks=0)
+    site.run(lambda client: (client.connection(1).send_request(request, 9, answered=False), client.pause(50)))
+    site.cluster.brokers[1].server.context.holds.max_ms = 0
+    assert (site.write(b"unheld").codes, site.drain_of(1)) == (set(), Drain.DRAINING)
+    assert site.served() == [b"acks=0", b"unheld"]
+
+
+@pytest.mark.parametrize("path", [produce, appending], ids=["event loop", "handler"])
+def test_a_write_that_was_admitted_before_the_drain_reaches_the_successor(site, path):
+    """The event loop stands still with its write, so the drain is ordered first, and a handler is slow to begin it."""
+    if path is appending:
+        site.configure("flush.messages", "1")
+    site.delay(path, "append", 300)
+    site.delay(leader_and_isr, "_take_plan", 100, lambda call, _: call.broker.broker_id == 1)
+    order = site.order_election()
+    site.pause(50)
+    slow = site.write(b"slow", wait_ms=30)
+    site.pause(200)
+    assert site.state.leader == 1
+    site.finished(order)
+    assert (site.answer(slow).codes, site.state.leader, site.served()) == (set(), 2, [b"slow"])
+
+
+def test_a_leader_that_knows_of_its_successor_appends_nothing_however_long_its_new_role_takes(site):
+    site.delay(RoleChanges, "_make_followers", 2_000, lambda changes, *_: changes._manager.broker_id == 1)
+    site.order_election()
+    site.wait(lambda: site.drain_of(1) is Drain.HANDED_OVER)
+    assert (site.answer(site.write(b"late")).codes, site.log(1).log_end_offset) == (MOVED, 0)
+
+
+def test_the_successor_holds_a_first_batch_until_it_has_its_role(site):
+    site.delay(RoleChanges, "become_leader_or_follower", 500, lambda changes, *_: changes._manager.broker_id == 2)
+    site.order_election()
+    site.wait(lambda: site.state.leader == 2)
+    first = site.write(b"first", acks=-1, broker=2, producer_id=7, producer_epoch=0, base_sequence=0)
+    assert (first.codes, site.write(b"elsewhere", broker=3).codes) == (None, MOVED)
+    assert (site.answer(first).codes, site.served()) == (set(), [b"first"])
+
+
+def test_a_failure_does_not_wait_for_a_drain(site):
+    site.hold_back(2)
+    site.write(b"early")
+    site.order_election()
+    site.until_draining()
+    site.kill(1)
+    site.pause(AT_ONCE_MS)
+    assert site.state.leader == 2
+
+
+def test_a_new_leader_epoch_ends_the_drain_and_the_election_waits_for_another(site):
+    held = site.hold_back(2)
+    site.write(b"early")
+    order = site.order_election()
+    site.until_draining()
+    late, epoch = site.write(b"late"), site.state.leader_epoch
+    site.stop(3)
+    site.pause(AT_ONCE_MS)
+    assert (site.state.leader, site.state.leader_epoch, site.drain_of(1)) == (1, epoch + 1, Drain.DRAINING)
+    held.clear()
+    assert (site.finished(order).codes, late.codes, site.served()) == (set(), set(), [b"early", b"late"])
+
+
+def test_a_new_controller_ends_the_drain_and_serves_the_stop_at_once(site):
+    site.cluster.brokers[1].server.config._values["controlled.shutdown.retry.backoff.ms"] = 5_000
+    held = site.hold_back(2)
+    site.write(b"early")
+    site.cluster.brokers[1].stop()
+    site.until_draining()
+    late = site.write(b"late", wait_ms=30)
+    site.kill(4)
+    site.pause(300)
+    assert (late.codes, site.drain_of(1)) == (set(), Drain.DRAINING)
+    held.clear()
+    site.pause(300)
+    assert (site.state.leader, site.served()) == (2, [b"early", b"late"])
+
+
+@pytest.mark.parametrize("case", ["injected", "leader of an earlier release", "replica on Kafka"])
+def test_these_elections_do_not_wait(site, case):
+    site.hold_back(2)
+    site.write(b"early")
+    if case == "leader of an earlier release":
+        site.patch(leader_and_isr, "carried", lambda *_: None)
+    elif case == "replica on Kafka":
+        site.cluster.brokers[4].server.controller.context.ballots.reporting.remove(3)
+    order = site.finished(site.order_election(unknown_tags=MARK if case == "injected" else None))
+    assert (order.codes, order.ms < AT_ONCE_MS, site.state.leader, site.served()) == (set(), True, 2, [])
