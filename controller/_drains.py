@@ -104,22 +104,28 @@ class Drains:
             for plan in [each for each in self._plans if each.number == drained.number]:
                 self._settle(plan, broker, {TopicPartition(each.topic, each.partition) for each in drained.changes})
 
+    def without_draining(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
+        """A stopping leader counts as offline, but its plan replaces it for as long as it is alive."""
+        planned = {each for plan in self._plans for each in (*plan.asked, *plan.overtaken)}
+        return [each for each in partitions if not (each in planned and self._can_drain(each))]
+
     def abandon_all(self) -> None:
         plans, self._plans = self._plans, []
         for plan in plans:
             plan.abandon()
 
-    def _changes(self, partitions: Iterable[TopicPartition], rule: Rule) -> dict[TopicPartition, _Change]:
-        """A partition with a replica on Apache Kafka has none."""
+    def _can_drain(self, partition: TopicPartition) -> bool:
+        """Its leader is alive, and no replica is on Apache Kafka."""
         context = self._core.context
-        states = {
-            each: state
-            for each in partitions
-            if (state := context.leadership.get(each)) is not None
-            and context.is_replica_online(state.leader, each, or_shutting_down=True)
-            and context.ballots.is_guarded(each)
-            and not context.is_queued_for_deletion(each.topic)
-        }
+        return (
+            (state := context.leadership.get(partition)) is not None
+            and context.is_replica_online(state.leader, partition, or_shutting_down=True)
+            and context.ballots.is_guarded(partition)
+            and not context.is_queued_for_deletion(partition.topic)
+        )
+
+    def _changes(self, partitions: Iterable[TopicPartition], rule: Rule) -> dict[TopicPartition, _Change]:
+        states = {each: self._core.context.leadership[each] for each in partitions if self._can_drain(each)}
         return {
             each: _Change(states[each].leader, states[each].leader_epoch, election.state.leader)
             for each, election in rule(states).items()

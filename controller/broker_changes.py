@@ -319,7 +319,8 @@ class BrokerChanges:
         core, context = self._core, self._core.context
         deleting = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
         kept = [item for item in replicas if not context.is_queued_for_deletion(item.partition.topic)]
-        core.partitions.change(context.partitions_with_offline_leader(), PartitionStatus.OFFLINE)
+        leaderless = core._drains.without_draining(context.partitions_with_offline_leader())
+        core.partitions.change(leaderless, PartitionStatus.OFFLINE)
         elected = core.partitions.trigger_online()
         core.replicas.change(kept, ReplicaStatus.OFFLINE)
         if deleting:

@@ -228,6 +228,19 @@ def test_a_failure_does_not_wait_for_a_drain(site):
     assert site.state.leader == 2
 
 
+def test_the_end_of_another_broker_does_not_cut_a_stopping_leaders_drain_short(site):
+    held = site.hold_back(2)
+    site.write(b"early")
+    site.cluster.brokers[1].stop()
+    site.until_draining()
+    site.kill(3)
+    site.pause(AT_ONCE_MS)
+    assert (site.state.leader, set(site.state.isr)) == (1, {1, 2})
+    held.clear()
+    site.pause(300)
+    assert (site.state.leader, site.served()) == (2, [b"early"])
+
+
 def test_a_new_leader_epoch_ends_the_drain_and_the_election_waits_for_another(site):
     held = site.hold_back(2)
     site.write(b"early")
