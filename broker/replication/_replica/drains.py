@@ -79,8 +79,7 @@ class Drains:
         Lock-free: each operation is one step.
         """
         self._partitions = partitions
-        self._waiting_writes = delayed.produce
-        self._has_waiting_writes = Watched(delayed.produce)
+        self._delayed = delayed
         self._clock = clock
         self._scheduler = scheduler
         self._lock = threading.Lock()
@@ -159,5 +158,6 @@ class Drains:
         is_committed = log.high_watermark >= end
         if follower.log_end_offset < end and not is_committed:
             return False
-        self._waiting_writes.check_and_complete(tp)  # the thread that moved the high watermark may not have got to it
-        return is_committed or not self._has_waiting_writes(tp)
+        writes = self._delayed.produce
+        writes.check_and_complete(tp)  # the thread that moved the high watermark may not have got to it
+        return is_committed or not Watched(writes)(tp)

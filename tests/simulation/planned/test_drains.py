@@ -152,6 +152,7 @@ def test_without_a_handover_held_requests_are_appended_whole_and_in_order(site):
     other = CreatableTopic(name="other", num_partitions=-1, replication_factor=-1)
     other.assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=[1])]
     site.ask(4, CreateTopicsRequest(topics=[other], timeout_ms=3_000), 4)
+    site.pause(AT_ONCE_MS)
     (other_log,) = site.cluster.brokers[1].server.log_manager.logs_by_topic("other")
     values = [b"%d" % each for each in range(6)]
     site.delay(Drains, "take_report", 5_000)
