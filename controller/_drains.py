@@ -51,6 +51,9 @@ class _Change(NamedTuple):
     successor: int
 
 
+Changes = dict[TopicPartition, _Change]
+
+
 @dataclass(slots=True, eq=False)
 class _Plan:
     """The elections of one request."""
@@ -62,7 +65,7 @@ class _Plan:
     abandon: Callable[[], object]
     number: int = 0
     """Of its current round, so that the responses and reports of an earlier one are ignored."""
-    asked: dict[TopicPartition, _Change] = field(default_factory=dict)
+    asked: Changes = field(default_factory=dict)
     unaware: set[int] = field(default_factory=set)
     """The successors that the leaders' step waits for."""
     overtaken: list[TopicPartition] = field(default_factory=list)
@@ -77,27 +80,35 @@ class Drains:
         self._plans: list[_Plan] = []
         self._numbers = count(1)
 
+    def needed(self, partitions: Iterable[TopicPartition], rule: Rule) -> Changes:
+        """Those in which `rule` would replace a leader that can drain."""
+        states = {each: self._core.context.leadership[each] for each in partitions if self._can_drain(each)}
+        return {
+            each: _Change(states[each].leader, states[each].leader_epoch, election.state.leader)
+            for each, election in rule(states).items()
+            if isinstance(election, Election) and election.state and election.state.leader != states[each].leader
+        }
+
     def begin(
         self,
         state: ControllerState,
-        partitions: Iterable[TopicPartition],
+        changes: Changes,
         rule: Rule,
         hand_over: Callable[[list[TopicPartition]], object],
         then: Callable[[], object] = lambda: None,
         abandon: Callable[[], object] = lambda: None,
-    ) -> set[TopicPartition]:
-        """Drain those of `partitions` in which `rule` would replace a live leader, and return them.
+    ) -> bool:
+        """Drain what `rule` has `needed`. Returns False, and calls nothing, if that is empty.
 
-        Unless there are none, later events pass each of them to `hand_over` once, and call `then` after the last. Both
-        must check again what they do. If the term ends first, `abandon` is called instead of `then`.
+        Later events pass each partition to `hand_over` once, which must check it again, and call `then` after the last.
+        If the term ends first, `abandon` is called instead.
         """
-        if not (changes := self._changes(partitions, rule)):
-            return set()
-        plan = _Plan(state, rule, hand_over, then, abandon)
-        self._plans.append(plan)
-        self._later(plan, "DrainEnded", partial(self._give_up, plan), LIMIT_MS)
-        self._announce(plan, changes)
-        return set(changes)
+        if changes:
+            plan = _Plan(state, rule, hand_over, then, abandon)
+            self._plans.append(plan)
+            self._later(plan, "DrainEnded", partial(self._give_up, plan), LIMIT_MS)
+            self._announce(plan, dict(changes))
+        return bool(changes)
 
     def take_report(self, broker: int, drained: Drained) -> None:
         if drained.controller_epoch == self._core.context.epoch:
@@ -124,15 +135,7 @@ class Drains:
             and not context.is_queued_for_deletion(partition.topic)
         )
 
-    def _changes(self, partitions: Iterable[TopicPartition], rule: Rule) -> dict[TopicPartition, _Change]:
-        states = {each: self._core.context.leadership[each] for each in partitions if self._can_drain(each)}
-        return {
-            each: _Change(states[each].leader, states[each].leader_epoch, election.state.leader)
-            for each, election in rule(states).items()
-            if isinstance(election, Election) and election.state and election.state.leader != states[each].leader
-        }
-
-    def _announce(self, plan: _Plan, changes: dict[TopicPartition, _Change]) -> None:
+    def _announce(self, plan: _Plan, changes: Changes) -> None:
         number = plan.number = next(self._numbers)
         plan.asked, plan.overtaken, plan.unaware = changes, [], {each.successor for each in changes.values()}
         self._later(plan, "DrainAnnounced", partial(self._note_aware, plan, number, set(plan.unaware)), _ANNOUNCE_MS)
@@ -153,7 +156,8 @@ class Drains:
     def _settle(self, plan: _Plan, broker: int, partitions: Collection[TopicPartition]) -> None:
         """The leader of these partitions has done what it can."""
         drained = {each: it for each, it in plan.asked.items() if it.leader == broker and each in partitions}
-        changes, ready = self._changes(drained, plan.rule), []
+        changes = self.needed(drained, plan.rule)
+        ready: list[TopicPartition] = []
         for partition, change in drained.items():
             del plan.asked[partition]
             (ready if changes.get(partition, change) == change else plan.overtaken).append(partition)
@@ -161,7 +165,7 @@ class Drains:
             plan.hand_over(ready)
         if plan.asked:
             return
-        again = self._changes(plan.overtaken, plan.rule)
+        again = self.needed(plan.overtaken, plan.rule)
         if needless := [each for each in plan.overtaken if each not in again]:
             plan.hand_over(needless)
         if again:

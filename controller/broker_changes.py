@@ -10,6 +10,7 @@ from odradek.controller._replica_reports import take_reports
 from odradek.controller._term import ChangeWatches
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
+from odradek.controller.leader_election_rules import Election
 from odradek.controller.reassignment import Reassignment
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topic_deletion import TopicDeletion
@@ -195,12 +196,17 @@ class BrokerChanges:
         take_reports(self._core, self._reassignment, broker, carried(response, Reports))
 
     def controlled_shutdown(
-        self, broker: int, broker_epoch: int, together: Mapping[int, int] | None = None
+        self,
+        broker: int,
+        broker_epoch: int,
+        together: Mapping[int, int] | None = None,
+        *,
+        _drained: Collection[TopicPartition] = (),
     ) -> list[TopicPartition]:
         """Move leadership away from a broker that wants to stop; returns what it still leads.
 
-        `together` has the epochs of the brokers that stop with it. They get no leadership, and a partition with
-        replicas only among them is not returned, since no retry could move it.
+        `together` has the epochs of the brokers that stop with it. They get no leadership. A partition is not
+        returned if its other replicas are stopping too, or some are and the rest are down: no retry would move it.
 
         Raises `ControllerMovedError` if this is not the controller, and `ApiError`.
         """
@@ -208,23 +214,31 @@ class BrokerChanges:
         self._note_stopping(broker, broker_epoch, together)
         logger.info("Shutting down broker %d", broker)
         led, followed = self._replicated_partitions(broker)
+        led = [each for each in led if each not in _drained]
+        followed = [each for each in followed if each not in _drained or broker in context.leadership[each].isr]
         core.partitions.change(led, PartitionStatus.ONLINE, core.partitions.controlled_shutdown_rule())
         with core.batch as batch:
             for partition in followed:
                 batch.add_stop_replica([broker], partition, delete=False)
         core.replicas.change([PartitionReplica(partition, broker) for partition in followed], ReplicaStatus.OFFLINE)
-        still_led = self._replicated_partitions(broker)[0]
-        return [each for each in still_led if not {broker, *together}.issuperset(context.replicas(each))]
+        stopping = context.shutting_down.union(together) - {broker}
+
+        def may_move(partition: TopicPartition) -> bool:
+            replicas = context.replicas(partition)
+            return stopping.isdisjoint(replicas) or any(map(context.is_live, replicas))
+
+        return list(filter(may_move, self._replicated_partitions(broker)[0]))
 
     def _drain(
         self,
         broker: int,
         broker_epoch: int,
         together: Mapping[int, int],
+        drained: set[TopicPartition],
         then: Callable[[], None],
         abandon: Callable[[], None],
-    ) -> set[TopicPartition]:
-        """Move what can be drained, before `controlled_shutdown`, whose errors it has. See `Drains.begin`."""
+    ) -> bool:
+        """Move what can be `drained`, before `controlled_shutdown`, whose errors it has. See `Drains.begin`."""
         core, context, elect = self._core, self._core.context, self._core.partitions.controlled_shutdown_rule()
         self._note_stopping(broker, broker_epoch, together)
 
@@ -232,14 +246,15 @@ class BrokerChanges:
             led = context.by_leader[broker] if broker in context.shutting_down else ()
             return [each for each in partitions if each in led and not context.is_queued_for_deletion(each.topic)]
 
-        return core._drains.begin(
-            ControllerState.CONTROLLED_SHUTDOWN,
-            self._replicated_partitions(broker)[0],
-            lambda states: elect({each: states[each] for each in still_led(states)}),
-            lambda drained: core.partitions.change(still_led(drained), PartitionStatus.ONLINE, elect),
-            then,
-            abandon,
-        )
+        def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
+            return elect({each: states[each] for each in still_led(states)})
+
+        def hand_over(partitions: list[TopicPartition]) -> None:
+            core.partitions.change(still_led(partitions), PartitionStatus.ONLINE, elect)
+
+        changes = core._drains.needed(self._replicated_partitions(broker)[0], rule)
+        drained.update(changes)
+        return core._drains.begin(ControllerState.CONTROLLED_SHUTDOWN, changes, rule, hand_over, then, abandon)
 
     def _note_stopping(self, broker: int, broker_epoch: int, together: Mapping[int, int]) -> None:
         context = self._core.context

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
 
 from odradek.controller._term import enqueue_in_term
 from odradek.controller.core import ControllerCore
@@ -71,18 +72,21 @@ class LeaderElections:
 
     def _run_for_znode(self, asked: list[TopicPartition], partitions: list[TopicPartition]) -> None:
         """Elect `partitions`, which are of those that the znode has `asked` for."""
-        trigger = ElectionTrigger.ZNODE
-        elected: dict[TopicPartition, ElectionResult] = {}
 
         def finish() -> None:
-            try:
-                self._run([each for each in partitions if each not in elected], ElectionType.PREFERRED, trigger)
-            finally:
-                if not elected or self._asked_in_znode() == asked:  # a later request has its own event
-                    self.finish_znode()
+            """Somebody may have deleted the znode during the drain, or have made another."""
+            if self._asked_in_znode() == asked:
+                self.finish_znode()
+            else:
+                self.from_znode()
 
-        if not self._drain(partitions, trigger, elected, finish):
-            finish()
+        is_draining = False
+        try:
+            elect = partial(self._run, election=ElectionType.PREFERRED, trigger=ElectionTrigger.ZNODE)
+            is_draining = self._prefer(ControllerState.MANUAL_LEADER_BALANCE, partitions, elect, finish)
+        finally:
+            if not is_draining:
+                self.finish_znode()
 
     def pending_at_failover(self) -> None:
         """Elections of the znode that the previous controller did not get to; the znode is removed in any case."""
@@ -135,28 +139,22 @@ class LeaderElections:
             ]
             if candidates:
                 logger.info("Moving the leadership of %d partitions back to broker %d", len(candidates), broker)
-            draining = self._drain(candidates, ElectionTrigger.AUTO, {})
-            others = [item for item in candidates if item not in draining]
-            self._elect(others, ElectionType.PREFERRED, ElectionTrigger.AUTO)
+            elect = partial(self._run, election=ElectionType.PREFERRED, trigger=ElectionTrigger.AUTO)
+            self._prefer(ControllerState.AUTO_LEADER_BALANCE, candidates, elect)
 
-    def _drain(
+    def _prefer(
         self,
+        state: ControllerState,
         partitions: Sequence[TopicPartition],
-        trigger: ElectionTrigger,
-        results: dict[TopicPartition, ElectionResult],
+        elect: Callable[[list[TopicPartition]], object],
         then: Callable[[], None] = lambda: None,
         abandon: Callable[[], None] = lambda: None,
-    ) -> set[TopicPartition]:
-        """Elect the preferred leaders that replace a live one, and add to `results`. See `Drains.begin`."""
-        core, is_auto = self._core, trigger is ElectionTrigger.AUTO
-        return core._drains.begin(
-            ControllerState.AUTO_LEADER_BALANCE if is_auto else ControllerState.MANUAL_LEADER_BALANCE,
-            partitions,
-            core.partitions.preferred_rule(),
-            lambda drained: results.update(self._run(drained, ElectionType.PREFERRED, trigger)),
-            then,
-            abandon,
-        )
+    ) -> bool:
+        """`elect` preferred leaders: now, or once the leader that they replace has drained. See `Drains.begin`."""
+        drains, rule = self._core._drains, self._core.partitions.preferred_rule()
+        changes = drains.needed(partitions, rule)
+        elect([each for each in partitions if each not in changes])
+        return drains.begin(state, changes, rule, elect, then, abandon)
 
     def _run(
         self, partitions: Sequence[TopicPartition], election: ElectionType, trigger: ElectionTrigger

@@ -16,7 +16,7 @@ from odradek.controller._term import enqueue_in_term
 from odradek.controller.broker_changes import BrokerChanges
 from odradek.controller.context import ControllerContext
 from odradek.controller.core import ControllerCore
-from odradek.controller.election_requests import ElectionResult, ElectionTrigger, ElectionType, LeaderElections
+from odradek.controller.election_requests import ElectionResult, ElectionType, LeaderElections
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.features import Features, FeatureUpdate
 from odradek.controller.isr_changes import IsrChanges
@@ -59,7 +59,7 @@ from odradek.network.protocol.messages.update_features import (
 logger = logging.getLogger("controller.incoming_requests")
 
 ResultT = TypeVar("ResultT")
-_Drain = Callable[[Callable[[], None], Callable[[], None]], set[TopicPartition]]
+_Drain = Callable[[Callable[[], None], Callable[[], None]], bool]
 """`Drains.begin` with all but its last two arguments."""
 
 
@@ -122,9 +122,12 @@ class ControllerRequests:
             )
 
         def work() -> Iterable[TopicPartition]:
-            return self._brokers.controlled_shutdown(request.broker_id, request.broker_epoch, together)
+            return self._brokers.controlled_shutdown(
+                request.broker_id, request.broker_epoch, together, _drained=drained
+            )
 
-        drain = partial(self._brokers._drain, request.broker_id, request.broker_epoch, together)
+        drained: set[TopicPartition] = set()
+        drain = partial(self._brokers._drain, request.broker_id, request.broker_epoch, together, drained)
         self._core.enqueue(
             f"ControlledShutdown({request.broker_id})",
             ControllerState.CONTROLLED_SHUTDOWN,
@@ -145,16 +148,14 @@ class ControllerRequests:
         def refuse(code: ErrorCode) -> None:
             callback({partition: ElectionResult(code) for partition in partitions})
 
-        elected: dict[TopicPartition, ElectionResult] = {}
-
-        def work() -> dict[TopicPartition, ElectionResult]:
-            results = self._elections.from_api([each for each in partitions if each not in elected], election)
-            return results | elected
-
-        drain = partial(self._elections._drain, partitions, ElectionTrigger.ADMIN, elected)
-        is_planned = election is ElectionType.PREFERRED and not _is_injected
-        state = ControllerState.MANUAL_LEADER_BALANCE
-        self._request("ReplicaLeaderElection", state, work, callback, refuse, drain if is_planned else None)
+        name, state = "ReplicaLeaderElection", ControllerState.MANUAL_LEADER_BALANCE
+        elect = partial(self._elections.from_api, election=election)
+        if election is ElectionType.UNCLEAN or _is_injected:
+            self._request(name, state, lambda: elect(partitions), callback, refuse)
+            return
+        results: dict[TopicPartition, ElectionResult] = {}
+        drain = partial(self._elections._prefer, state, partitions, lambda some: results.update(elect(some)))
+        self._request(name, state, lambda: results, callback, refuse, drain)
 
     def alter_partition_reassignments(
         self,
@@ -192,7 +193,7 @@ class ControllerRequests:
             lambda: self._reassignment.from_api(targets, allow_replication_factor_change=allow_change),
             answer,
             lambda code: callback(AlterPartitionReassignmentsResponse(error_code=code, error_message=code.message)),
-            partial(self._reassignment._drain_dropped, targets),
+            partial(self._reassignment._drain_dropped, targets, allow_change),
         )
 
     def list_partition_reassignments(
@@ -333,7 +334,7 @@ def _serve_drained(
         serve()
     else:
         begin = partial(drain, serve, partial(refuse, when_moved))
-        _serve(begin, lambda draining: None if draining else serve(), refuse, when_moved)
+        _serve(begin, lambda is_draining: None if is_draining else serve(), refuse, when_moved)
 
 
 def _serve(

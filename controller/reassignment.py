@@ -90,6 +90,9 @@ class Reassignment:
 
     def from_znode(self) -> set[TopicPartition]:
         """Start what `/admin/reassign_partitions` asks for; returns the partitions that were started."""
+        return self._from_znode(is_drained=False)
+
+    def _from_znode(self, *, is_drained: bool) -> set[TopicPartition]:
         core = self._core
         if not core.zk.exists(paths.REASSIGN_PARTITIONS):
             return set()
@@ -97,6 +100,8 @@ class Reassignment:
             targets = core.zk.reassign_partitions()
         except PayloadError as error:
             logger.warning("Ignoring an invalid %s: %s", paths.REASSIGN_PARTITIONS, error)
+            return set()
+        if not is_drained and self._drain_dropped(targets, True, partial(self._from_znode, is_drained=True)):
             return set()
         current = core.context.assignment
         results = self._trigger({item: current(item).reassign_to(target) for item, target in targets.items()})
@@ -266,7 +271,7 @@ class Reassignment:
                 failed |= self._finish(ready)
         return failed
 
-    def _drain(self, ready: _Moves) -> set[TopicPartition]:
+    def _drain(self, ready: _Moves) -> Collection[TopicPartition]:
         """Returns those whose leader is alive and does not stay. They enter phase B once it has drained."""
         core, context = self._core, self._core.context
 
@@ -281,29 +286,37 @@ class Reassignment:
             ):
                 self._finish(moves)
 
-        return core._drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, ready, rule, finish)
+        changes = core._drains.needed(ready, rule)
+        core._drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, changes, rule, finish)
+        return changes
 
     def _drain_dropped(
-        self, targets: Targets, then: Callable[[], None], abandon: Callable[[], None]
-    ) -> set[TopicPartition]:
-        """Before `from_api`: drain the leaders that phase U would drop with a running move. See `Drains.begin`."""
+        self,
+        targets: Targets,
+        may_change_factor: bool,
+        then: Callable[[], object],
+        abandon: Callable[[], None] = lambda: None,
+    ) -> bool:
+        """Before a request is served: replace the leaders that it drops with a running move. See `Drains.begin`."""
         core, context = self._core, self._core.context
 
         def elect(partition: TopicPartition, state: PartitionState) -> Election | Exception:
             current, target = context.assignment(partition), targets[partition]
             unneeded = set(current.adding).difference(target or ())
-            if state.leader not in unneeded:
+            if state.leader not in unneeded or (
+                target is not None and self._validate(current, target, may_change_factor)
+            ):
                 return Election(None)
             return core.partitions.handover_rule(unneeded)({partition: state})[partition]
 
-        return core._drains.begin(
-            ControllerState.ALTER_PARTITION_REASSIGNMENT,
-            [each for each in targets if each in context.reassigning],
-            lambda states: {each: elect(each, state) for each, state in states.items()},
-            lambda drained: None,
-            then,
-            abandon,
-        )
+        def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
+            return {each: elect(each, state) for each, state in states.items()}
+
+        def hand_over(drained: list[TopicPartition]) -> None:
+            core.partitions.change(list(core._drains.needed(drained, rule)), PartitionStatus.ONLINE, rule)
+
+        changes = core._drains.needed(filter(context.reassigning.__contains__, targets), rule)
+        return core._drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, changes, rule, hand_over, then, abandon)
 
     def _stays(self, partition: TopicPartition, move: ReplicaAssignment) -> bool:
         """Whether the partition keeps its leader in phase B."""

@@ -11,10 +11,12 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import cache
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -23,9 +25,8 @@ from odradek.network.protocol.messages.alter_partition_reassignments import (
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest
 from tests.peers import sarama
 from tests.peers.sources import kept
-from tests.support.cluster import Cluster
+from tests.support.cluster import CLOCK, Cluster
 from tests.support.paths import ROOT
-from tests.support.polling import eventually
 from tests.support.replication import read_back, wait_in_sync
 
 PARTITIONS: Final = 6
@@ -77,12 +78,13 @@ def run(cluster: Cluster, change: Change, rounds: int, clients: Sequence[str]) -
     """Each client has its own topic."""
     assignment = [_replicas(cluster, each) for each in range(PARTITIONS)]
     topics = {each: cluster.create_topic(assignment=assignment, min_isr=2) for each in clients}
+    programs = {each: _program(each) for each in clients}
     with tempfile.TemporaryDirectory(prefix="planned-") as name:
         outputs = {each: Path(name, each) for each in clients}
         with ExitStack() as stack:
             for client, output in outputs.items():
-                stack.enter_context(_writing(client, cluster.bootstrap, topics[client], output))
-            eventually(lambda: all(each.stat().st_size for each in outputs.values()))
+                stack.enter_context(_writing(programs[client], cluster.bootstrap, topics[client], output))
+            assert wait_until(lambda: all(each.stat().st_size for each in outputs.values()), CLOCK, 60_000, 100)
             time.sleep(_CALM_S)
             marks = [time.time()]
             for number in range(rounds):
@@ -114,11 +116,12 @@ def _replicas(cluster: Cluster, turn: int) -> list[int]:
     return ids[turn % len(ids) :] + ids[: turn % len(ids)]
 
 
+def _program(client: str) -> list[str]:
+    return [str(_sarama_writer())] if client == "sarama" else [sys.executable, "-m", f"{__package__}._writer", client]
+
+
 @contextmanager
-def _writing(client: str, servers: str, topic: str, output: Path) -> Iterator[None]:
-    program = (
-        [str(_sarama_writer())] if client == "sarama" else [sys.executable, "-m", f"{__package__}._writer", client]
-    )
+def _writing(program: list[str], servers: str, topic: str, output: Path) -> Iterator[None]:
     with output.open("w") as printed:
         process = subprocess.Popen(
             [*program, servers, topic, str(RATE)], stdin=subprocess.PIPE, stdout=printed, cwd=ROOT
@@ -126,12 +129,13 @@ def _writing(client: str, servers: str, topic: str, output: Path) -> Iterator[No
     try:
         yield
         process.communicate(timeout=120)
-        assert process.returncode == 0, f"the writer of {client} has failed"
+        assert process.returncode == 0, f"{program} has failed"
     finally:
         process.kill()
         process.wait()
 
 
+@cache
 def _sarama_writer() -> Path:
     """Go fetches sarama at the first call."""
     folder = kept(f"sarama-writer-{sarama.VERSION}")

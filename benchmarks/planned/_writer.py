@@ -6,6 +6,7 @@ It sends numbers until its input ends, and prints each acknowledged one with its
 from __future__ import annotations
 
 import asyncio
+import logging
 import sys
 import threading
 import time
@@ -86,5 +87,6 @@ def _await_end() -> None:
 
 
 if __name__ == "__main__":
+    logging.getLogger("aiokafka").setLevel(logging.CRITICAL)
     threading.Thread(target=_await_end, daemon=True).start()
     WRITERS[sys.argv[1]](sys.argv[2], sys.argv[3], int(sys.argv[4]))

@@ -85,7 +85,8 @@ class ProduceGroups:
         if any(map(has_more, checked)) and not broker.replica_manager.disks.has_several:
             broker.read_ahead.gather(checked, self._terms_if_certain, partial(self._admit_next, routes, budget, gate))
         if len(requests) > 1 and broker.replica_manager.disks.has_several:
-            _by_directory(broker, checked, _directories_of, _REQUEST, partial(self._append, began_ns))
+            serve = partial(self._append, began_ns)
+            _by_directory(broker, checked, _directories_of, _REQUEST, serve, admitted.difference_update)
         else:
             self._append(began_ns, checked)
         return declined

@@ -5,7 +5,7 @@ that they wrote earlier, and those writes have their responses. Markers and coor
 The successor, a follower, has writes wait too: if it refused a producer's first batch and accepted the second, the
 first would be lost.
 
-Nothing here takes a partition's lock or touches a disk.
+The controller's request takes no partition's lock and touches no disk. A task of the scheduler watches the progress.
 """
 
 from __future__ import annotations
@@ -32,6 +32,9 @@ from odradek.timer.scheduler import Scheduler
 _LOOK_MS: Final = 2
 _TOGETHER_MS: Final = 50
 """For this long, drained partitions wait for the others of their order, so that one election moves them all."""
+_RESPONSES_MS: Final = 400
+"""Writes that wait for another follower get less time than the successor. They can only be repeated, whereas a late
+handover loses records."""
 
 
 @dataclass(slots=True, eq=False)
@@ -106,7 +109,8 @@ class Drains:
                     left.append((change, self.pauses.setdefault(partition, pause)))
         self._scheduler.schedule_once("end-drains", self.review, now_ms + length_ms + 1 - self._clock.monotonic_ms())
         if not is_successor:
-            self._look(_Order(controller_epoch, planned.number, left, report, now_ms, self.admitted.copy(), done))
+            order = _Order(controller_epoch, planned.number, left, report, now_ms, self.admitted.copy(), done)
+            self._scheduler.schedule_once("drain", partial(self._look, order))
 
     def review(self, controller_epoch: int = 0) -> None:
         """End the pauses whose time is up, whose replica has another role, or that an earlier controller ordered."""
@@ -138,7 +142,7 @@ class Drains:
             order.ends = {pause: log.log_end_offset for _, pause in order.left if (log := pause.partition.log)}
         left, order.left = order.left, []
         for change, pause in left:
-            if waited_ms >= PATIENCE_MS or pause.has_ended() or self._is_drained(order, pause, change.successor):
+            if waited_ms >= PATIENCE_MS or pause.has_ended() or self._is_drained(order, pause, change, waited_ms):
                 order.done.append(change)
             else:
                 order.left.append((change, pause))
@@ -148,11 +152,11 @@ class Drains:
         if order.left:
             self._scheduler.schedule_once("drain", partial(self._look, order), _LOOK_MS + len(order.left) // 100)
 
-    def _is_drained(self, order: _Order, pause: Pause, successor: int) -> bool:
+    def _is_drained(self, order: _Order, pause: Pause, change: PlannedChange, waited_ms: int) -> bool:
         if order.ends is None:
             return False
         partition, end = pause.partition, order.ends.get(pause, 0)
-        log, follower, tp = partition.log, partition.remote_replicas.get(successor), partition.topic_partition
+        log, follower, tp = partition.log, partition.remote_replicas.get(change.successor), partition.topic_partition
         if log is None or follower is None:
             return True
         is_committed = log.high_watermark >= end
@@ -160,4 +164,4 @@ class Drains:
             return False
         writes = self._delayed.produce
         writes.check_and_complete(tp)  # the thread that moved the high watermark may not have got to it
-        return is_committed or not Watched(writes)(tp)
+        return is_committed or waited_ms >= _RESPONSES_MS or not Watched(writes)(tp)

@@ -38,9 +38,7 @@ _WAIT_BY_DOUBT = {Doubt.NONE: StoreWait.NONE, Doubt.UNSURE: StoreWait.BRIEF, Dou
 
 def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
     found = {Finding.CREATED: Doubt.NONE, Finding.MISSING: Doubt.LOST, Finding.REASSIGNED: state.doubt or Doubt.UNSURE}
-    is_replaced = state.drain is Drain.DRAINING and told.leader_epoch > state.leader_epoch and not told.is_leader
-    state = state._replace(
-        drain=Drain.HANDED_OVER if is_replaced else state.drain,
+    state = (state if told.is_leader else _hear_of(state, told.leader_epoch))._replace(
         told_epoch=told.leader_epoch,
         guidance=told.guidance,
         unclean_epoch=max(state.unclean_epoch, told.guidance.unclean_epoch),
@@ -50,9 +48,17 @@ def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
 
 
 def _isr_changed(state: ReplicaState, change: events.IsrChanged) -> ReplicaState:
-    if change.leader_epoch != state.told_epoch or change.is_in_isr == state.is_in_isr:
+    if change.leader_epoch > state.told_epoch:  # the end of a reassignment sends its old leader no LeaderAndIsr
+        return _hear_of(state, change.leader_epoch)
+    if change.leader_epoch < state.told_epoch or change.is_in_isr == state.is_in_isr:
         return state
     return _with_membership(state, is_in_isr=change.is_in_isr, is_leader=False)
+
+
+def _hear_of(state: ReplicaState, leader_epoch: int) -> ReplicaState:
+    """Another broker leads in this epoch."""
+    is_replaced = state.drain is Drain.DRAINING and leader_epoch > state.leader_epoch
+    return state._replace(drain=Drain.HANDED_OVER) if is_replaced else state
 
 
 def _with_membership(state: ReplicaState, *, is_in_isr: bool, is_leader: bool) -> ReplicaState:

@@ -2,6 +2,7 @@
 
 import logging
 from collections import Counter
+from functools import partial
 
 import pytest
 
@@ -13,8 +14,16 @@ from odradek.broker.requests._produce import appending
 from odradek.broker.turns import produce
 from odradek.controller._drains import Drains
 from odradek.controller.event_manager import ControllerState
+from odradek.controller.zk import paths
+from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.payloads import encode_reassignment
 from odradek.network.protocol._replica_tags import MARK
 from odradek.network.protocol.errors import ErrorCode as E
+from odradek.network.protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    ReassignablePartition,
+    ReassignableTopic,
+)
 from odradek.network.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
@@ -26,6 +35,7 @@ from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.scripted_site import TP
 from tests.simulation.real.test_holds import AT_ONCE_MS, Holding
 from tests.simulation.tiered.run import import_tiering
+from tests.simulation.zookeeper import ModelSession
 from tests.support import wire
 
 MOVED = {E.NOT_LEADER_OR_FOLLOWER}
@@ -50,6 +60,16 @@ class Scripted(PlannedSite):
         request = wire.produce_request(TP.topic, wire.batch([value], **producer), acks=acks)
         return self.send(broker, request, 9, wait_ms)
 
+    @property
+    def active(self):
+        return self.cluster.brokers[self.controller].server.controller
+
+    def create_other(self, replicas):
+        other = CreatableTopic(name="other", num_partitions=-1, replication_factor=-1)
+        other.assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=replicas)]
+        self.ask(4, CreateTopicsRequest(topics=[other], timeout_ms=3_000), 4)
+        self.pause(AT_ONCE_MS)
+
     def until_draining(self, number=1):
         self.wait(lambda: self.drain_of(number) is Drain.DRAINING)
 
@@ -70,8 +90,7 @@ def site(tmp_path, caplog):
 
 
 def rebalance(site):
-    controller = site.cluster.brokers[4].server.controller
-    controller._core.enqueue("Rebalance", ControllerState.AUTO_LEADER_BALANCE, controller._elections.rebalance)
+    site.active._core.enqueue("Rebalance", ControllerState.AUTO_LEADER_BALANCE, site.active._elections.rebalance)
 
 
 def order_under_the_next_controller(site):
@@ -105,20 +124,68 @@ def test_the_successor_gets_the_whole_log_and_later_writes_are_not_appended(site
     assert set(site.state.isr) == ({2, 3} if order in ("stop", "reassignment") else {1, 2, 3})
 
 
-def test_a_cancelled_move_drains_a_new_replica_that_leads(site):
+def move_by_znode(site, replicas):
+    zk = ZkClient(ModelSession(site.cluster.zookeeper))
+    zk.create_recursive(paths.REASSIGN_PARTITIONS, encode_reassignment({TP: replicas}))
+    zk.close()
+
+
+@pytest.mark.parametrize(
+    "order", [partial(Scripted.order_move, replicas=None), partial(move_by_znode, replicas=[2, 1])]
+)
+def test_a_move_that_is_cancelled_or_replaced_drains_a_new_replica_that_leads(site, order):
     site.reassign([1, 2])
     site.rest()
     held = site.hold_back(3)
     site.reassign([4, 3, 2])
     site.wait(lambda: 4 in site.state.isr)
     assert site.finished(site.order_election()).codes == set()
+    assert (site.reassign([2, 99]), site.drain_of(4), site.state.leader) == (False, Drain.NONE, 4)
     held.append(site.cluster.brokers[2].server.replica_manager.partitions)
     site.pause(300)
     assert site.write(b"early", broker=4).codes == set()
-    order = site.order_move(None)
+    order(site)
     site.until_draining(4)
     held.pop()
-    assert (site.finished(order).codes, site.state.leader, site.served()) == (set(), 2, [b"early"])
+    site.rest()
+    assert (site.state.leader, set(site.assignment.replicas), site.served()) == (2, {1, 2}, [b"early"])
+
+
+def test_a_partition_that_cannot_be_elected_at_first_is_not_elected_later_without_a_drain(site):
+    site.create_other([1, 3])
+    moved = ReassignableTopic(name="other", partitions=[ReassignablePartition(replicas=[3, 1])])
+    site.ask(4, AlterPartitionReassignmentsRequest(topics=[moved]), 0)
+    site.stop(2)
+    site.cluster.cut("broker-2", "broker-1")
+    site.start(2)
+    site.patch(Drains, "take_report", lambda *_: None)
+    order = site.order_election()
+    site.pause(AT_ONCE_MS)
+    site.cluster.heal()
+    site.wait(lambda: 2 in site.state.isr)
+    assert not order.done
+    assert (site.finished(order).codes, site.state.leader) == ({E.PREFERRED_LEADER_NOT_AVAILABLE}, 1)
+
+
+def test_a_znode_that_is_deleted_during_a_drain_still_works_afterwards(site):
+    held = site.hold_back(2)
+    site.write(b"early")
+    site.order_by_znode()
+    site.until_draining()
+    ZkClient(ModelSession(site.cluster.zookeeper)).delete_preferred_election(site.active._core.fence)
+    held.clear()
+    site.prefer(3)
+    site.order_by_znode()
+    site.wait(lambda: site.state.leader == 3 and paths.PREFERRED_ELECTION not in site.cluster.zookeeper.nodes)
+
+
+def test_of_brokers_that_stop_together_at_most_the_last_one_retries(site):
+    site.create_other([2, 3, 1])
+    brokers = [site.cluster.brokers[each] for each in (1, 2, 3)]
+    for broker in brokers:
+        broker.stop()
+    site.pause(400)
+    assert sum(each.up for each in brokers) <= 1
 
 
 def test_a_slow_follower_delays_the_election_only_for_writes_that_wait_for_it(site):
@@ -127,7 +194,7 @@ def test_a_slow_follower_delays_the_election_only_for_writes_that_wait_for_it(si
     assert site.finished(site.order_election()).ms < AT_ONCE_MS
     site.prefer(1)
     waiting = site.write(b"waiting", acks=-1, broker=2)
-    assert 700 < site.finished(site.order_election()).ms < 1_000
+    assert 400 < site.finished(site.order_election()).ms < 600
     assert (site.state.leader, site.answer(waiting).codes) == (1, MOVED)
 
 
@@ -149,10 +216,7 @@ def test_a_frozen_broker_delays_the_election_by_less_than_two_seconds(site, froz
 
 
 def test_without_a_handover_held_requests_are_appended_whole_and_in_order(site):
-    other = CreatableTopic(name="other", num_partitions=-1, replication_factor=-1)
-    other.assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=[1])]
-    site.ask(4, CreateTopicsRequest(topics=[other], timeout_ms=3_000), 4)
-    site.pause(AT_ONCE_MS)
+    site.create_other([1])
     (other_log,) = site.cluster.brokers[1].server.log_manager.logs_by_topic("other")
     values = [b"%d" % each for each in range(6)]
     site.delay(Drains, "take_report", 5_000)
@@ -203,9 +267,10 @@ def test_a_write_that_was_admitted_before_the_drain_reaches_the_successor(site, 
     assert (site.answer(slow).codes, site.state.leader, site.served()) == (set(), 2, [b"slow"])
 
 
-def test_a_leader_that_knows_of_its_successor_appends_nothing_however_long_its_new_role_takes(site):
-    site.delay(RoleChanges, "_make_followers", 2_000, lambda changes, *_: changes._manager.broker_id == 1)
-    site.order_election()
+@pytest.mark.parametrize(("order", "step"), [("ElectLeaders", "_make_followers"), ("reassignment", "_stop")])
+def test_a_leader_that_knows_of_its_successor_appends_nothing_however_long_its_new_role_takes(site, order, step):
+    site.delay(RoleChanges, step, 2_000, lambda changes, *_: changes._manager.broker_id == 1)
+    ORDERS[order](site)
     site.wait(lambda: site.drain_of(1) is Drain.HANDED_OVER)
     assert (site.answer(site.write(b"late")).codes, site.log(1).log_end_offset) == (MOVED, 0)
 
@@ -277,6 +342,6 @@ def test_these_elections_do_not_wait(site, case):
     if case == "leader of an earlier release":
         site.patch(leader_and_isr, "carried", lambda *_: None)
     elif case == "replica on Kafka":
-        site.cluster.brokers[4].server.controller.context.ballots.reporting.remove(3)
+        site.active.context.ballots.reporting.remove(3)
     order = site.finished(site.order_election(unknown_tags=MARK if case == "injected" else None))
     assert (order.codes, order.ms < AT_ONCE_MS, site.state.leader, site.served()) == (set(), True, 2, [])
