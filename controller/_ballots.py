@@ -32,7 +32,7 @@ class Timing:
     """Has the partitions without a leader looked at again."""
     long_wait_ms: int = 0
     call_in: Callable[[int, Callable[[], None]], object] = lambda delay_ms, call: None
-    """Has another thread make the call."""
+    """Has the event thread make the call."""
 
 
 class Ballots:

@@ -208,7 +208,7 @@ class Drains:
 
     def _later(self, plan: _Plan, name: str, process: Callable[[], None], delay_ms: int) -> None:
         def enqueue() -> None:
-            if plan in self._plans:  # lock-free, and only a hint
+            if plan in self._plans:
                 self._enqueue(plan, name, process)
 
         self._core.context.ballots.timing.call_in(delay_ms, enqueue)

@@ -100,13 +100,8 @@ class Controller(ControllerRequests):
         self._config = config
         self._on_new_broker_epoch = on_new_broker_epoch
         self._events = ControllerEventManager(clock, self._event_failed, metrics, zk.session.waited_ns, workers)
-        timing = Timing(
-            clock.monotonic_ms,
-            clock.wall_ms,
-            self._elect_in,
-            config.odradek_election_wait_ms,
-            lambda delay_ms, call: scheduler.schedule_once("drain-limit", call, delay_ms),
-        )
+        wait_ms = config.odradek_election_wait_ms
+        timing = Timing(clock.monotonic_ms, clock.wall_ms, self._elect_in, wait_ms, self._events._call_in)
         self.context = context = ControllerContext(timing)
         batch = RequestBatch(
             config,

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import logging
 import threading
+from bisect import insort
 from collections import deque
 from collections.abc import Callable
 from enum import Enum
+from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from odradek.timer.metrics import NULL_METRICS
@@ -119,7 +121,9 @@ class ControllerEventManager:
         self._queue: deque[Event] = deque()
         self._lock = threading.Lock()
         self._closed = False
-        self._worker = Worker("controller-event-thread", self.step, clock, workers=workers, monitored=True)
+        self._calls: list[tuple[int, Callable[[], None]]] = []
+        """With their times, the next one first. Only the event thread uses this."""
+        self._worker = Worker("controller-event-thread", self._work, clock, workers=workers, monitored=True)
         self.state = ControllerState.IDLE
         self.on_processed: Callable[[str, float, float], None] | None = None
         """Told of an event that is over, while somebody looks on: its name, the ms that it waited and took."""
@@ -177,8 +181,18 @@ class ControllerEventManager:
             raise RuntimeError("the event thread cannot wait for itself")
         event.started.wait()
 
+    def _call_in(self, delay_ms: int, call: Callable[[], None]) -> None:
+        """For the event thread, which makes the call between two events. A scheduler may be waiting for disks."""
+        insort(self._calls, (self._clock.monotonic_ms() + delay_ms, call), key=itemgetter(0))
+
+    def _work(self) -> float | None:
+        delay_ms = self.step()
+        return max(0, self._calls[0][0] - self._clock.monotonic_ms()) if delay_ms is None and self._calls else delay_ms
+
     def step(self) -> float | None:
         """Process one event; None if there was none. The thread ends when nothing is left after `close`."""
+        while self._calls and self._calls[0][0] <= self._clock.monotonic_ms():
+            self._calls.pop(0)[1]()
         with self._lock:
             event = self._queue.popleft() if self._queue else None
             ends = event is None and self._closed

@@ -125,7 +125,7 @@ class ReplicaManager:
         self._scheduler = scheduler
         self._action_queue = action_queue
         self.appender = LeaderAppender(partitions, delayed, replica_metrics, self._action_queue)
-        self.drains = Drains(partitions, delayed, clock, scheduler)
+        self.drains = Drains(partitions, delayed, clock)
         self._checkpointing = False
         self._checkpoints_due: set[str] = set()  # lock-free: single operations, and a checkpoint may be repeated
         self.reporter: Reporter | None = None

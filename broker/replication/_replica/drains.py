@@ -5,7 +5,7 @@ that they wrote earlier, and those writes have their responses. Markers and coor
 The successor, a follower, has writes wait too: if it refused a producer's first batch and accepted the second, the
 first would be lost.
 
-The controller's request takes no partition's lock and touches no disk. A task of the scheduler watches the progress.
+The controller's request takes no partition's lock and touches no disk. A timer watches the progress.
 """
 
 from __future__ import annotations
@@ -27,11 +27,13 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Drained, PlannedChange, PlannedChanges
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import Watched
-from odradek.timer.scheduler import Scheduler
+from odradek.timer.timer import TimerTask
 
 _LOOK_MS: Final = 2
 _TOGETHER_MS: Final = 50
 """For this long, drained partitions wait for the others of their order, so that one election moves them all."""
+_FIRST: Final = 100
+"""So many of the partitions that were written last get their own election. One for thousands can outlast a drain."""
 _RESPONSES_MS: Final = 400
 """Writes that wait for another follower get less time than the successor. They can only be repeated, whereas a late
 handover loses records."""
@@ -70,10 +72,19 @@ class _Order:
     """The log end offsets once those have been appended."""
 
 
+class _Call(TimerTask):
+    def __init__(self, delay_ms: int, call: Callable[[], None]) -> None:
+        super().__init__(delay_ms)
+        self._call = call
+
+    def run(self) -> None:
+        self._call()
+
+
 class Drains:
     """Thread-safe."""
 
-    def __init__(self, partitions: Partitions, delayed: DelayedOperations, clock: Clock, scheduler: Scheduler) -> None:
+    def __init__(self, partitions: Partitions, delayed: DelayedOperations, clock: Clock) -> None:
         self.pauses: dict[Partition, Pause] = {}
         """This is empty unless a leader is about to change. Reading it needs no lock."""
         self.admitted: set[Hashable] = set()
@@ -84,7 +95,6 @@ class Drains:
         self._partitions = partitions
         self._delayed = delayed
         self._clock = clock
-        self._scheduler = scheduler
         self._lock = threading.Lock()
 
     def take(
@@ -107,23 +117,28 @@ class Drains:
                 else:  # a pause that is under way is not made longer
                     pause = Pause(partition, controller_epoch, now_ms + length_ms, self._clock, wake)
                     left.append((change, self.pauses.setdefault(partition, pause)))
-        self._scheduler.schedule_once("end-drains", self.review, now_ms + length_ms + 1 - self._clock.monotonic_ms())
+        self._call_in(now_ms + length_ms + 1 - self._clock.monotonic_ms(), self.review)
         if not is_successor:
             order = _Order(controller_epoch, planned.number, left, report, now_ms, self.admitted.copy(), done)
-            self._scheduler.schedule_once("drain", partial(self._look, order))
+            self._call_in(0, partial(self._look, order))
 
     def review(self, controller_epoch: int = 0) -> None:
         """End the pauses whose time is up, whose replica has another role, or that an earlier controller ordered."""
         with self._lock:
             ended = [it for it in self.pauses.values() if it.controller_epoch < controller_epoch or it.has_ended()]
             for pause in ended:
-                pause.partition.replica.take(events.DrainEnded())
+                if (replica := pause.partition.replica).state.drain is not Drain.NONE:
+                    replica.take(events.DrainEnded())
                 pause.is_over = True
                 del self.pauses[pause.partition]
             if not self.pauses:
                 self.pauses.clear()  # a dict keeps the table of its largest size otherwise
         for pause in ended:
             pause.wake(pause)
+
+    def _call_in(self, delay_ms: int, call: Callable[[], None]) -> None:
+        """By the timer of elections, since the scheduler's threads may all wait for disks."""
+        self._delayed.elect_leader.timer.add(_Call(max(delay_ms, 0), call))
 
     def _begin(self, change: PlannedChange, event: events.Event) -> Partition | None:
         """Returns None if the change is outdated, or the partition's disk is stalled."""
@@ -147,10 +162,17 @@ class Drains:
             else:
                 order.left.append((change, pause))
         if order.done and (not order.left or waited_ms >= _TOGETHER_MS):
-            done, order.done = order.done, []
-            order.report(Drained(controller_epoch=order.controller_epoch, number=order.number, changes=done))
+            done, order.done = sorted(order.done, key=self._written_ms, reverse=True), []
+            for changes in filter(None, (done[:_FIRST], done[_FIRST:])):
+                order.report(Drained(controller_epoch=order.controller_epoch, number=order.number, changes=changes))
         if order.left:
-            self._scheduler.schedule_once("drain", partial(self._look, order), _LOOK_MS + len(order.left) // 100)
+            self._call_in(_LOOK_MS + len(order.left) // 100, partial(self._look, order))
+
+    def _written_ms(self, change: PlannedChange) -> int:
+        """By the records' own timestamps, as far as they are in memory."""
+        partition = self._partitions.get(TopicPartition(change.topic, change.partition))
+        segment = None if partition is None or (log := partition.log) is None else log.local.segments._active
+        return -1 if segment is None or (largest := segment._max_timestamp) is None else largest.timestamp
 
     def _is_drained(self, order: _Order, pause: Pause, change: PlannedChange, waited_ms: int) -> bool:
         if order.ends is None:

@@ -186,6 +186,9 @@ def transition(state: ReplicaState, event: Event) -> ReplicaState:
     return after if after.role is found[0] else after._replace(role=found[0])
 
 
+_UNSEEN = events.DrainBegun, events.Chosen, events.DrainEnded
+"""No fetch can observe these, so they do not make its reader look at the partition again."""
+
 _CHANGING = threading.Lock()
 """For all replicas: a transition waits for nothing."""
 
@@ -209,7 +212,7 @@ class Replica:
         with _CHANGING:
             before = self.state
             self._set(state := shared(transition(before, event)))
-        if state != before:
+        if state != before and type(event) not in _UNSEEN:
             self._changes.announce()
         kind = type(event).__name__
         if type(event) not in TABLE[before.role]:

@@ -7,6 +7,7 @@ from functools import partial
 import pytest
 
 from odradek.broker.api import leader_and_isr
+from odradek.broker.replication._replica import drains
 from odradek.broker.replication._replica.state import Drain
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
@@ -188,6 +189,16 @@ def test_of_brokers_that_stop_together_at_most_the_last_one_retries(site):
     assert sum(each.up for each in brokers) <= 1
 
 
+def test_the_partitions_that_were_written_last_are_handed_over_first(site):
+    site.patch(drains, "_FIRST", 1)
+    site.create_other([1, 2, 3])
+    site.write(b"recent")
+    reported, take_report = [], Drains.take_report
+    site.patch(Drains, "take_report", lambda *given: (reported.append(given[-1].changes), take_report(*given)))
+    site.stop(1)
+    assert [[each.topic for each in changes] for changes in reported] == [[TP.topic], ["other"]]
+
+
 def test_a_slow_follower_delays_the_election_only_for_writes_that_wait_for_it(site):
     site.hold_back(3)
     site.write(b"early")
@@ -238,6 +249,19 @@ def test_without_a_handover_held_requests_are_appended_whole_and_in_order(site):
     ends, codes, ms = site.run(send)
     assert (ends, codes, ms < 1_000, site.served()) == ((0, 1), {E.NONE}, True, values)
     assert site.drain_of(1) is Drain.NONE
+
+
+def test_a_drain_keeps_its_times_while_the_background_threads_are_busy(site):
+    for broker in site.cluster.brokers.values():
+        for _ in range(4):
+            site.run(
+                lambda _, it=broker.server.scheduler: it.schedule_once("busy", lambda: site.cluster.runtime.sleep(9e3))
+            )
+    assert site.finished(site.order_election()).ms < AT_ONCE_MS
+    site.cluster.runtime.pause(site.cluster.brokers[2].process)
+    site.order_move([3, 1])
+    site.pause(2_000)
+    assert site.state.leader == 3
 
 
 def test_a_drain_refuses_nothing(site):
