@@ -7,7 +7,7 @@
 
 The announcement comes first, so that no write is held while a successor is busy with earlier requests. A partition
 whose leader epoch or successor has changed meanwhile goes through both steps again, within the same limit. Whatever is
-left at the limit gets its election without a drain. `broker/replication/_replica/drains.py` has the brokers' part.
+left at the limit gets its election without a drain. `broker/replication/_leader/drains.py` has the brokers' part.
 
 Nothing is stored, and the event thread never waits. Only the event thread calls this module.
 """
@@ -19,18 +19,18 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.controller import outgoing_requests
+from odradek.controller.broker_channels import BrokerChannels
+from odradek.controller.config import ControllerConfig
+from odradek.controller.context import ControllerContext
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.leader_election_rules import Election
 from odradek.controller.partition_state_machine import Rule
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Drained, PlannedChange, PlannedChanges, Reports, carried, tags_of
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrResponse
-
-if TYPE_CHECKING:
-    from odradek.controller.core import ControllerCore
 
 logger = logging.getLogger("controller.election_requests")
 
@@ -75,14 +75,23 @@ class _Plan:
 class Drains:
     """The plans of the active controller."""
 
-    def __init__(self, core: ControllerCore) -> None:
-        self._core = core
+    def __init__(
+        self,
+        config: ControllerConfig,
+        context: ControllerContext,
+        channels: BrokerChannels,
+        enqueue: Callable[[str, ControllerState, Callable[[], None]], None],
+    ) -> None:
+        self._config = config
+        self._context = context
+        self._channels = channels
+        self._put = enqueue
         self._plans: list[_Plan] = []
         self._numbers = count(1)
 
     def needed(self, partitions: Iterable[TopicPartition], rule: Rule) -> Changes:
         """Those in which `rule` would replace a leader that can drain."""
-        states = {each: self._core.context.leadership[each] for each in partitions if self._can_drain(each)}
+        states = {each: self._context.leadership[each] for each in partitions if self._can_drain(each)}
         return {
             each: _Change(states[each].leader, states[each].leader_epoch, election.state.leader)
             for each, election in rule(states).items()
@@ -111,7 +120,7 @@ class Drains:
         return bool(changes)
 
     def take_report(self, broker: int, drained: Drained) -> None:
-        if drained.controller_epoch == self._core.context.epoch:
+        if drained.controller_epoch == self._context.epoch:
             for plan in [each for each in self._plans if each.number == drained.number]:
                 self._settle(plan, broker, {TopicPartition(each.topic, each.partition) for each in drained.changes})
 
@@ -127,7 +136,7 @@ class Drains:
 
     def _can_drain(self, partition: TopicPartition) -> bool:
         """Its leader is alive, and no replica is on Apache Kafka."""
-        context = self._core.context
+        context = self._context
         return (
             (state := context.leadership.get(partition)) is not None
             and context.is_replica_online(state.leader, partition, or_shutting_down=True)
@@ -189,7 +198,7 @@ class Drains:
         self, plan: _Plan, recipient: Callable[[_Change], int], answered: Callable[[int, LeaderAndIsrResponse], None]
     ) -> None:
         """In LeaderAndIsr requests without partitions."""
-        core, version = self._core, self._core.config.leader_and_isr_version
+        version = self._config.leader_and_isr_version
         by_broker: dict[int, list[PlannedChange]] = {}
         for (topic, index), change in plan.asked.items():
             by_broker.setdefault(recipient(change), []).append(
@@ -201,18 +210,18 @@ class Drains:
         def on_response(broker: int, response: LeaderAndIsrResponse) -> None:
             self._enqueue(plan, f"DrainResponseReceived({broker})", partial(answered, broker, response))
 
-        for broker in sorted(by_broker.keys() & core.context.brokers.keys()):
-            request = outgoing_requests.leader_and_isr(version, core.config, core.context, broker, ())
+        for broker in sorted(by_broker.keys() & self._context.brokers.keys()):
+            request = outgoing_requests.leader_and_isr(version, self._config, self._context, broker, ())
             request.unknown_tags = tags_of(PlannedChanges(number=plan.number, changes=by_broker[broker]))
-            core.channels.send(broker, request, version, partial(on_response, broker))
+            self._channels.send(broker, request, version, partial(on_response, broker))
 
     def _later(self, plan: _Plan, name: str, process: Callable[[], None], delay_ms: int) -> None:
         def enqueue() -> None:
             if plan in self._plans:
                 self._enqueue(plan, name, process)
 
-        self._core.context.ballots.timing.call_in(delay_ms, enqueue)
+        self._context.ballots.timing.call_in(delay_ms, enqueue)
 
     def _enqueue(self, plan: _Plan, name: str, process: Callable[[], None]) -> None:
         """For any thread. The event does nothing once the plan is over."""
-        self._core.enqueue(name, plan.state, lambda: process() if plan in self._plans else None)
+        self._put(name, plan.state, lambda: process() if plan in self._plans else None)

@@ -52,7 +52,7 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
     _raise_epochs(core, broker, reports.epochs)
     elect_waiting(core, reassignment, changed)
     for drained in reports.drained:
-        core._drains.take_report(broker, drained)
+        core.drains.take_report(broker, drained)
 
 
 def elect_waiting(core: ControllerCore, reassignment: Reassignment, changed: list[TopicPartition]) -> None:

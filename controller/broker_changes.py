@@ -252,9 +252,9 @@ class BrokerChanges:
         def hand_over(partitions: list[TopicPartition]) -> None:
             core.partitions.change(still_led(partitions), PartitionStatus.ONLINE, elect)
 
-        changes = core._drains.needed(self._replicated_partitions(broker)[0], rule)
+        changes = core.drains.needed(self._replicated_partitions(broker)[0], rule)
         drained.update(changes)
-        return core._drains.begin(ControllerState.CONTROLLED_SHUTDOWN, changes, rule, hand_over, then, abandon)
+        return core.drains.begin(ControllerState.CONTROLLED_SHUTDOWN, changes, rule, hand_over, then, abandon)
 
     def _note_stopping(self, broker: int, broker_epoch: int, together: Mapping[int, int]) -> None:
         context = self._core.context
@@ -334,7 +334,7 @@ class BrokerChanges:
         core, context = self._core, self._core.context
         deleting = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
         kept = [item for item in replicas if not context.is_queued_for_deletion(item.partition.topic)]
-        leaderless = core._drains.without_draining(context.partitions_with_offline_leader())
+        leaderless = core.drains.without_draining(context.partitions_with_offline_leader())
         core.partitions.change(leaderless, PartitionStatus.OFFLINE)
         elected = core.partitions.trigger_online()
         core.replicas.change(kept, ReplicaStatus.OFFLINE)

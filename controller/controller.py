@@ -328,7 +328,7 @@ class Controller(ControllerRequests):
         if self._rebalance_task is not None:
             self._rebalance_task.cancel()
             self._rebalance_task = None
-        self._core._drains.abandon_all()
+        self._core.drains.abandon_all()
         self._channels.shutdown()
         self.context.reset()
 

@@ -31,10 +31,10 @@ class ControllerCore:
     replicas: ReplicaStateMachine
     put: Callable[[Event], None]
     chance: Chance
-    _drains: Drains = field(init=False, repr=False, compare=False)
+    drains: Drains = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        self._drains = Drains(self)
+        self.drains = Drains(self.config, self.context, self.channels, self.enqueue)
 
     @property
     def fence(self) -> int:

@@ -151,7 +151,7 @@ class LeaderElections:
         abandon: Callable[[], None] = lambda: None,
     ) -> bool:
         """`elect` preferred leaders: now, or once the leader that they replace has drained. See `Drains.begin`."""
-        drains, rule = self._core._drains, self._core.partitions.preferred_rule()
+        drains, rule = self._core.drains, self._core.partitions.preferred_rule()
         changes = drains.needed(partitions, rule)
         elect([each for each in partitions if each not in changes])
         return drains.begin(state, changes, rule, elect, then, abandon)

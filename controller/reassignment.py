@@ -286,8 +286,8 @@ class Reassignment:
             ):
                 self._finish(moves)
 
-        changes = core._drains.needed(ready, rule)
-        core._drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, changes, rule, finish)
+        changes = core.drains.needed(ready, rule)
+        core.drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, changes, rule, finish)
         return changes
 
     def _drain_dropped(
@@ -313,10 +313,10 @@ class Reassignment:
             return {each: elect(each, state) for each, state in states.items()}
 
         def hand_over(drained: list[TopicPartition]) -> None:
-            core.partitions.change(list(core._drains.needed(drained, rule)), PartitionStatus.ONLINE, rule)
+            core.partitions.change(list(core.drains.needed(drained, rule)), PartitionStatus.ONLINE, rule)
 
-        changes = core._drains.needed(filter(context.reassigning.__contains__, targets), rule)
-        return core._drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, changes, rule, hand_over, then, abandon)
+        changes = core.drains.needed(filter(context.reassigning.__contains__, targets), rule)
+        return core.drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, changes, rule, hand_over, then, abandon)
 
     def _stays(self, partition: TopicPartition, move: ReplicaAssignment) -> bool:
         """Whether the partition keeps its leader in phase B."""

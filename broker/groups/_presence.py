@@ -8,8 +8,9 @@ from enum import Enum, auto
 from typing import Final
 
 from odradek.network.server.connection_info import ConnectionInfo
+from odradek.timer._call_task import CallTask
 from odradek.timer.clock import Clock
-from odradek.timer.timer import Timer, TimerTask
+from odradek.timer.timer import Timer
 
 RECONNECT_MS: Final = 1_500
 """The grace exceeds the heartbeat interval by this much, since some clients notice a close only at a heartbeat."""
@@ -27,15 +28,6 @@ class Sign(Enum):
     """A request for offsets, or any that is not served yet. Its connection need not be the consumer's own."""
 
 
-class _Check(TimerTask):
-    def __init__(self, delay_ms: int, check: Callable[[], None]) -> None:
-        super().__init__(delay_ms)
-        self._check = check
-
-    def run(self) -> None:
-        self._check()
-
-
 class Presence:
     """Thread-safe without the group's lock, for which an event loop must not wait.
 
@@ -50,7 +42,7 @@ class Presence:
         self._grace_ms = grace_ms
         self._check = check
         self._lock = threading.Lock()
-        self._task: _Check | None = None
+        self._task: CallTask | None = None
         self._connections: tuple[ConnectionInfo, ...] = ()
         self._heard_ms = 0
         self._previous = Sign.JOIN, 0
@@ -123,7 +115,7 @@ class Presence:
         with self._lock:
             if (left_ms := self.left_ms()) is None:
                 return
-            task = _Check(max(1, left_ms), self._check)
+            task = CallTask(max(1, left_ms), self._check)
             earlier, self._task = self._task, task
         if earlier is not None:
             earlier.cancel()

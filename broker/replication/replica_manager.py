@@ -18,6 +18,7 @@ from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._health.stalls import hosted_in
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers
+from odradek.broker.replication._leader.drains import Drains
 from odradek.broker.replication._leader.fetch_reads import Callback, PausedFetch, read_entries
 from odradek.broker.replication._leader.isr_changes import _check_front, _release_eligible, maybe_shrink_isr
 from odradek.broker.replication._leader.missed_starts import MissedStarts
@@ -26,7 +27,6 @@ from odradek.broker.replication._leader_appender import LeaderAppender, _Write
 from odradek.broker.replication._repair.peers import Peers
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication._replica import events
-from odradek.broker.replication._replica.drains import Drains
 from odradek.broker.replication._replica.remote_tier import RemoteTier
 from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager

@@ -13,7 +13,8 @@ from odradek.broker.groups.base import Group
 from odradek.broker.requests.registry import Call
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.request import Request
-from odradek.timer.timer import Timer, TimerTask
+from odradek.timer._call_task import CallTask
+from odradek.timer.timer import Timer
 
 GATED: Final = frozenset(
     ApiKey[name].value
@@ -26,15 +27,6 @@ _PATIENCE_MS: Final = 10
 _MAX_WAIT_MS: Final = 500
 """Then the requests are dispatched again anyway: the lock's holder may be stuck behind a disk."""
 _INVITED: Final = 2
-
-
-class _Retry(TimerTask):
-    def __init__(self, check: Callable[[], None]) -> None:
-        super().__init__(_PATIENCE_MS)
-        self._check = check
-
-    def run(self) -> None:
-        self._check()
 
 
 class _Line:
@@ -93,7 +85,7 @@ class GroupGate:
         elif busy_ms >= _MAX_WAIT_MS:
             self._invite(group, line, sys.maxsize)
         if self._lines.get(group) is line:
-            timer.add(_Retry(partial(self._check, timer, group, line, busy_ms + _PATIENCE_MS)))
+            timer.add(CallTask(_PATIENCE_MS, partial(self._check, timer, group, line, busy_ms + _PATIENCE_MS)))
 
     def _invite(self, group: Group, line: _Line, most: int) -> None:
         with self._lock:

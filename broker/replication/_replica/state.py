@@ -46,7 +46,7 @@ class StoreWait(IntEnum):
 
 
 class Drain(Enum):
-    """The replica's part in a planned change of leader: see `drains.py`."""
+    """The replica's part in a planned change of leader: see `_leader/drains.py`."""
 
     NONE = auto()
     DRAINING = auto()
@@ -70,7 +70,6 @@ class ReplicaState(NamedTuple):
     leader_id: int | None = None
     """This is None without a role, and `NO_LEADER` for a candidate."""
     leader_epoch: int = -1
-    drain: Drain = Drain.NONE
 
     # How far its log can be trusted.
     doubt: Doubt = Doubt.NONE
@@ -99,6 +98,9 @@ class ReplicaState(NamedTuple):
     """Appends that began before this one must not be acknowledged."""
     machines: Machines | None = None
     """This is None unless two of the replicas that it leads are on one machine."""
+
+    # Of a leader or its successor.
+    drain: Drain = Drain.NONE
 
     @property
     def is_in_isr(self) -> bool:

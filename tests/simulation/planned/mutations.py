@@ -1,6 +1,7 @@
 """Mutants of the drain: `python -m tests.simulation.planned.mutations [--seeds N] [NAME...]`."""
 
-from odradek.broker.replication._replica import drains, events, machine
+from odradek.broker.replication._leader import drains
+from odradek.broker.replication._replica import events, machine
 from odradek.broker.replication._replica.state import Role
 from odradek.controller import _drains
 from tests.simulation.invariants import Invariant

@@ -153,7 +153,7 @@ class Run:
         site.pause(EXPECT_MS + 100)
         for number, broker in self.cluster.brokers.items():
             drains = broker.server.replica_manager.drains
-            plans = broker.server.controller._core._drains._plans
+            plans = broker.server.controller._core.drains._plans
             if drains.pauses or drains.admitted or plans or site.drain_of(number) is not Drain.NONE:
                 raise InvariantBroken(Invariant.PLANNED_CHANGES, f"broker {number} keeps something of a drain")
         if not site.takes_a_write():

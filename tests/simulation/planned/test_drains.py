@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from odradek.broker.api import leader_and_isr
-from odradek.broker.replication._replica import drains
+from odradek.broker.replication._leader import drains
 from odradek.broker.replication._replica.state import Drain
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher

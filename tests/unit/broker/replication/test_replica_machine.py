@@ -12,6 +12,7 @@ from odradek.broker.replication._replica.state import (
     GUARDED,
     UNGUARDED,
     Dispute,
+    Drain,
     Membership,
     ReplicaState,
     Role,
@@ -32,7 +33,10 @@ STATES = [
     )
 ]
 STATES += [ReplicaState(role, doubt=Doubt.UNSURE, history=history) for role, history in product(Role, History)]
+STATES += [ReplicaState(role, 2, EPOCH - 1, told_epoch=EPOCH - 1, drain=drain) for role, drain in product(Role, Drain)]
 EVENTS = [
+    *(kind(epoch) for kind, epoch in product((e.DrainBegun, e.Chosen), (EPOCH - 1, EPOCH))),
+    e.DrainEnded(),
     *(e.Started(*each) for each in product(Doubt, History)),
     *map(e.HistoryFound, History),
     *(e.Told(EPOCH + 1, GUARDED, *each) for each in product(BOTH, BOTH, e.Finding)),
@@ -52,16 +56,16 @@ EVENTS = [
     *(e.StoreAdopted(20), e.EpochNeeded(99), e.AppendsFenced(3), e.EpochAssigned(7)),
 ]
 ROLES = {e.Leads: Role.LEADER, e.Follows: Role.FOLLOWER, e.LeaderGone: Role.CANDIDATE, e.Cleared: Role.NONE}
-ROLE = "role leader_id leader_epoch"
+ROLE = "role leader_id leader_epoch drain"
 MAY_CHANGE = {
     e.Started: "doubt history dispute",
     e.HistoryFound: "doubt history dispute",
-    e.Told: "told_epoch guidance unclean_epoch doubt membership store_wait",
+    e.Told: "told_epoch guidance unclean_epoch doubt membership store_wait drain",
     e.Leads: f"{ROLE} doubt store_wait dispute has_eligible unclean_epoch led_from led_up_to history",
     e.Follows: f"{ROLE} dispute led_up_to",
     e.LeaderGone: f"{ROLE} led_up_to",
-    e.Cleared: "role leader_id membership dispute",
-    e.IsrChanged: "membership doubt store_wait",
+    e.Cleared: "role leader_id membership dispute drain",
+    e.IsrChanged: "membership doubt store_wait drain",
     e.IsrCommitted: "has_eligible",
     e.LostRecords: "doubt",
     e.DamageFound: "doubt",
@@ -72,6 +76,9 @@ MAY_CHANGE = {
     e.EpochNeeded: "wanted_epoch",
     e.AppendsFenced: "fence",
     e.EpochAssigned: "leader_epoch",
+    e.DrainBegun: "drain",
+    e.Chosen: "drain",
+    e.DrainEnded: "drain",
 }
 
 
@@ -119,6 +126,22 @@ def test_a_doubt_ends_when_the_replica_has_left_the_isr_and_joined_it_again():
     assert not awaits_controller(after(*listed, e.IsrChanged(1, False)))
     assert after(*listed, e.IsrChanged(0, False), e.IsrChanged(1, True)).doubt is Doubt.UNSURE
     assert after(*listed, e.IsrChanged(1, False), e.IsrChanged(1, True)).doubt is Doubt.NONE
+
+
+def test_a_drain_is_of_one_leader_epoch_and_only_a_role_ends_a_handover():
+    leading = (e.Told(1, GUARDED, True, True), e.Leads(1, 1, 9))
+    draining, bumped = (*leading, e.DrainBegun(1)), (e.Told(2, GUARDED, True, True), e.Leads(1, 2, 9))
+    assert after(*draining, e.Told(1, GUARDED, True, True)).drain is Drain.DRAINING
+    for events in (
+        (*leading, e.DrainBegun(0)),
+        (*leading, e.Chosen(1)),
+        (*draining, e.DrainEnded()),
+        (*draining, *bumped),
+    ):
+        assert after(*events).drain is Drain.NONE
+    for news in (e.Told(2, GUARDED, True), e.IsrChanged(2, True)):
+        assert after(*draining, news, e.DrainEnded()).drain is Drain.HANDED_OVER
+        assert after(*draining, news, e.Follows(2, 2)).drain is Drain.NONE
 
 
 def test_only_a_replica_that_was_chosen_leads_in_doubt():

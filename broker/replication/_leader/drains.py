@@ -25,9 +25,9 @@ from odradek.controller._drains import DRAIN_MS, EXPECT_MS, PATIENCE_MS
 from odradek.log._directory.admission import GO, Use
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Drained, PlannedChange, PlannedChanges
+from odradek.timer._call_task import CallTask
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import Watched
-from odradek.timer.timer import TimerTask
 
 _LOOK_MS: Final = 2
 _TOGETHER_MS: Final = 50
@@ -70,15 +70,6 @@ class _Order:
     done: list[PlannedChange]
     ends: dict[Pause, int] | None = None
     """The log end offsets once those have been appended."""
-
-
-class _Call(TimerTask):
-    def __init__(self, delay_ms: int, call: Callable[[], None]) -> None:
-        super().__init__(delay_ms)
-        self._call = call
-
-    def run(self) -> None:
-        self._call()
 
 
 class Drains:
@@ -138,7 +129,7 @@ class Drains:
 
     def _call_in(self, delay_ms: int, call: Callable[[], None]) -> None:
         """By the timer of elections, since the scheduler's threads may all wait for disks."""
-        self._delayed.elect_leader.timer.add(_Call(max(delay_ms, 0), call))
+        self._delayed.elect_leader.timer.add(CallTask(max(delay_ms, 0), call))
 
     def _begin(self, change: PlannedChange, event: events.Event) -> Partition | None:
         """Returns None if the change is outdated, or the partition's disk is stalled."""
@@ -169,10 +160,12 @@ class Drains:
             self._call_in(_LOOK_MS + len(order.left) // 100, partial(self._look, order))
 
     def _written_ms(self, change: PlannedChange) -> int:
-        """By the records' own timestamps, as far as they are in memory."""
+        """By the records' own timestamps. A log that this leader epoch has not written would have to read its index."""
         partition = self._partitions.get(TopicPartition(change.topic, change.partition))
-        segment = None if partition is None or (log := partition.log) is None else log.local.segments._active
-        return -1 if segment is None or (largest := segment._max_timestamp) is None else largest.timestamp
+        if partition is None or (log := partition.log) is None:
+            return -1
+        is_written = log.log_end_offset > (partition.leader_epoch_start_offset or 0)
+        return log.active_segment.max_timestamp.timestamp if is_written else -1
 
     def _is_drained(self, order: _Order, pause: Pause, change: PlannedChange, waited_ms: int) -> bool:
         if order.ends is None:
