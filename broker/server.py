@@ -210,6 +210,7 @@ class BrokerServer:
         self.socket_server.start()
         started.add("membership", self._departure.start_timer)
         started.add("socket server", self.socket_server.shutdown)
+        started.add("drains", self.replica_manager.drains.close)
         of_zookeeper = self.watchdog.progress
         self.watchdog.progress = lambda: {**of_zookeeper(), **self.socket_server.progress()}
         self.state = BrokerState.RUNNING

@@ -115,11 +115,18 @@ class Drains:
 
     def review(self, controller_epoch: int = 0) -> None:
         """End the pauses whose time is up, whose replica has another role, or that an earlier controller ordered."""
+        self._end(lambda pause: pause.controller_epoch < controller_epoch or pause.has_ended(), events.DrainEnded())
+
+    def close(self) -> None:
+        """Before the listeners close, which waits for held requests, and keeps the controller's news out."""
+        self._end(lambda _: True, events.DrainEnded(is_final=True))
+
+    def _end(self, is_due: Callable[[Pause], bool], event: events.DrainEnded) -> None:
         with self._lock:
-            ended = [it for it in self.pauses.values() if it.controller_epoch < controller_epoch or it.has_ended()]
+            ended = list(filter(is_due, self.pauses.values()))
             for pause in ended:
                 if (replica := pause.partition.replica).state.drain is not Drain.NONE:
-                    replica.take(events.DrainEnded())
+                    replica.take(event)
                 pause.is_over = True
                 del self.pauses[pause.partition]
             if not self.pauses:

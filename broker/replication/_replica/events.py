@@ -146,6 +146,9 @@ class Chosen(NamedTuple):
 class DrainEnded(NamedTuple):
     """The time for a planned change is up, or another controller has taken over."""
 
+    is_final: bool = False
+    """The broker stops instead, so it may never hear of its successor."""
+
 
 class EpochAssigned(NamedTuple):
     """A program has assigned `Partition.leader_epoch`. The broker itself never does."""

@@ -114,8 +114,9 @@ def _plan(drain: Drain, state: ReplicaState, planned: events.DrainBegun | events
     return state._replace(drain=drain) if is_current else state
 
 
-def _resume(state: ReplicaState, _: events.DrainEnded) -> ReplicaState:
-    return state if state.drain is Drain.HANDED_OVER else state._replace(drain=Drain.NONE)
+def _end_drain(state: ReplicaState, ended: events.DrainEnded) -> ReplicaState:
+    has_left = state.drain is Drain.HANDED_OVER or (state.drain is Drain.DRAINING and ended.is_final)
+    return state._replace(drain=Drain.HANDED_OVER if has_left else Drain.NONE)
 
 
 def _lose(state: ReplicaState, _: object) -> ReplicaState:
@@ -146,7 +147,7 @@ def _row(role: Role, own: dict[type, Callable[[ReplicaState, Any], ReplicaState]
         events.Told: (role, _told),
         events.IsrChanged: (role, _isr_changed),
         events.LostRecords: (role, _lose),
-        events.DrainEnded: (role, _resume),
+        events.DrainEnded: (role, _end_drain),
         events.AppendsFenced: (role, lambda state, event: state._replace(fence=event.fence)),
         events.EpochAssigned: (role, lambda state, event: state._replace(leader_epoch=event.leader_epoch)),
         **{event: (role, effect) for event, effect in own.items()},

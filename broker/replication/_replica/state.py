@@ -52,7 +52,7 @@ class Drain(Enum):
     DRAINING = auto()
     """It leads, and has producers' writes wait."""
     HANDED_OVER = auto()
-    """It has drained, and has been told of another leader. It appends nothing, however long its new role takes."""
+    """It has drained, and knows of another leader or stops. It appends nothing, however long its new role takes."""
     CHOSEN = auto()
     """It follows, and is about to lead."""
 

@@ -14,6 +14,7 @@ from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.requests._produce import appending
 from odradek.broker.turns import produce
 from odradek.controller._drains import Drains
+from odradek.controller.channel_manager import BrokerChannel
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.zk import paths
 from odradek.controller.zk.client import ZkClient
@@ -297,6 +298,19 @@ def test_a_leader_that_knows_of_its_successor_appends_nothing_however_long_its_n
     ORDERS[order](site)
     site.wait(lambda: site.drain_of(1) is Drain.HANDED_OVER)
     assert (site.answer(site.write(b"late")).codes, site.log(1).log_end_offset) == (MOVED, 0)
+
+
+def test_a_stopping_leader_refuses_its_held_writes_although_it_has_not_heard_of_its_successor(site):
+    held = site.hold_back(2)
+    site.write(b"early")
+    site.cluster.brokers[1].stop()
+    site.until_draining()
+    late = site.write(b"late")
+    site.delay(BrokerChannel, "_connected", 5_000, lambda channel: channel.broker.id == 1)
+    held.clear()
+    site.pause(300)
+    assert (site.cluster.brokers[1].up, late.codes in (None, MOVED)) == (False, True)
+    assert site.stored(1, "*.log") == site.served() == [b"early"]
 
 
 def test_the_successor_holds_a_first_batch_until_it_has_its_role(site):

@@ -22,6 +22,7 @@ SETTINGS = {
     "super.users": "User:ANONYMOUS",
 }
 STOP_ORDER = [
+    "drains",
     "socket server",
     "membership",
     "background scheduler",

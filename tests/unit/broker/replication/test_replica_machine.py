@@ -36,7 +36,7 @@ STATES += [ReplicaState(role, doubt=Doubt.UNSURE, history=history) for role, his
 STATES += [ReplicaState(role, 2, EPOCH - 1, told_epoch=EPOCH - 1, drain=drain) for role, drain in product(Role, Drain)]
 EVENTS = [
     *(kind(epoch) for kind, epoch in product((e.DrainBegun, e.Chosen), (EPOCH - 1, EPOCH))),
-    e.DrainEnded(),
+    *map(e.DrainEnded, BOTH),
     *(e.Started(*each) for each in product(Doubt, History)),
     *map(e.HistoryFound, History),
     *(e.Told(EPOCH + 1, GUARDED, *each) for each in product(BOTH, BOTH, e.Finding)),
@@ -139,7 +139,7 @@ def test_a_drain_is_of_one_leader_epoch_and_only_a_role_ends_a_handover():
         (*draining, *bumped),
     ):
         assert after(*events).drain is Drain.NONE
-    for news in (e.Told(2, GUARDED, True), e.IsrChanged(2, True)):
+    for news in (e.Told(2, GUARDED, True), e.IsrChanged(2, True), e.DrainEnded(is_final=True)):
         assert after(*draining, news, e.DrainEnded()).drain is Drain.HANDED_OVER
         assert after(*draining, news, e.Follows(2, 2)).drain is Drain.NONE
 
