@@ -118,7 +118,7 @@ class Drains:
         self._end(lambda pause: pause.controller_epoch < controller_epoch or pause.has_ended(), events.DrainEnded())
 
     def close(self) -> None:
-        """Before the listeners close, which waits for held requests, and keeps the controller's news out."""
+        """Call it before the listeners close. They wait for held requests, and read no more from the controller."""
         self._end(lambda _: True, events.DrainEnded(is_final=True))
 
     def _end(self, is_due: Callable[[Pause], bool], event: events.DrainEnded) -> None:

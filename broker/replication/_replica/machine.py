@@ -236,6 +236,7 @@ class Replica:
         return state
 
     def _set(self, state: ReplicaState) -> None:
-        self.state, self.leader_epoch, self.is_leader = state, state.leader_epoch, state.role is Role.LEADER
+        self.leader_epoch, self.is_leader = state.leader_epoch, state.role is Role.LEADER
         self.may_serve = may_serve(state)
         self.takes_writes = self.may_serve and self.is_leader and state.drain is not Drain.HANDED_OVER
+        self.state = state  # last: a write that finds the drain over must find the new role too
