@@ -31,9 +31,9 @@ def _rate(page):
     )
     return (
         "Records a second from one default librdkafka producer, with a p99 under 250 ms",
-        our_range,
+        f"{our_range}, by machine",
         f"{ours[0]:,.0f} (slower cores)",
-        f"{_KAFKA}: {their_range}, but it keeps up with idempotence or other clients",
+        f"{_KAFKA}: {their_range}; with idempotence or another client, it is not so limited",
     )
 
 
@@ -60,7 +60,7 @@ def _fresh_cluster(page):
     return (
         "A fresh test cluster of three brokers, from start to stop",
         f"{usual:.1f} s",
-        f"{worst:.1f} s (a process's first)",
+        f"{worst:.1f} s (a process's first cluster)",
         f"Odradek 0.8.0: {before:.1f} s, at worst {worst_before:.1f} s",
     )
 
@@ -68,7 +68,11 @@ def _fresh_cluster(page):
 def _crash(page):
     gaps = {name: list(map(_number, row.values())) for name, row in table(page, "A crash").items()}
     ours = [gap for name, each in gaps.items() if "Kafka" not in name and "--processes" not in name for gap in each]
-    kafkas = (f"{name}: {median(each)} s, at worst {max(each)} s" for name, each in gaps.items() if "Kafka" in name)
+    kafkas = (
+        f"{name}: a median of {median(each)} s, at worst {max(each)} s"
+        for name, each in gaps.items()
+        if "Kafka" in name
+    )
     lost = {name: max(row.values(), key=_number) for name, row in table(page, "A lost machine").items()}
     leaderless, waiting = lost["Until the partition has a new leader"], lost["Default settings"]
     return (

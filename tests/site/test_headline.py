@@ -16,7 +16,9 @@ def test_the_rate_is_a_rounded_range_over_all_machines():
         "# What a cluster can carry\n| Machine | Kafka 3.9.1 | Odradek |\n|---|\n"
         "| a | 149 | 47,100 |\n| b | | 1,234 |\n| c | 760 | 9,000 |\n"
     )
-    assert "| 1,000 to 50,000 | 1,234 (slower cores) | Kafka 3.9.1: 100 to 800," in headline(rates + PUBLISHED)
+    assert "| 1,000 to 50,000, by machine | 1,234 (slower cores) | Kafka 3.9.1: 100 to 800;" in headline(
+        rates + PUBLISHED
+    )
 
 
 def test_the_latency_names_each_brokers_slowest_client():

@@ -10,6 +10,7 @@ The controller's request takes no partition's lock and touches no disk. A timer 
 
 from __future__ import annotations
 
+import logging
 import threading
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
@@ -29,7 +30,10 @@ from odradek.timer._call_task import CallTask
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import Watched
 
+logger = logging.getLogger("broker.replication.replica_manager")
+
 _LOOK_MS: Final = 2
+_NAMED: Final = 10
 _TOGETHER_MS: Final = 50
 """For this long, drained partitions wait for the others of their order, so that one election moves them all."""
 _FIRST: Final = 100
@@ -124,6 +128,7 @@ class Drains:
     def _end(self, is_due: Callable[[Pause], bool], event: events.DrainEnded) -> None:
         with self._lock:
             ended = list(filter(is_due, self.pauses.values()))
+            in_vain = [each for each in ended if each.partition.replica.state.drain is Drain.DRAINING]
             for pause in ended:
                 if (replica := pause.partition.replica).state.drain is not Drain.NONE:
                     replica.take(event)
@@ -133,6 +138,8 @@ class Drains:
                 self.pauses.clear()  # a dict keeps the table of its largest size otherwise
         for pause in ended:
             pause.wake(pause)
+        if not event.is_final:
+            _warn("the drain has ended without a handover, so writes resume", in_vain)
 
     def _call_in(self, delay_ms: int, call: Callable[[], None]) -> None:
         """By the timer of elections, since the scheduler's threads may all wait for disks."""
@@ -149,16 +156,20 @@ class Drains:
     def _look(self, order: _Order) -> None:
         waited_ms = self._clock.monotonic_ms() - order.began_ms
         order.appending &= self.admitted
-        if waited_ms >= PATIENCE_MS:
-            self.admitted -= order.appending  # they are stuck, and must not delay later drains too
         if not order.appending and order.ends is None:
             order.ends = {pause: log.log_end_offset for _, pause in order.left if (log := pause.partition.log)}
         left, order.left = order.left, []
         for change, pause in left:
-            if waited_ms >= PATIENCE_MS or pause.has_ended() or self._is_drained(order, pause, change, waited_ms):
+            if pause.has_ended() or self._is_drained(order, pause, change, waited_ms):
                 order.done.append(change)
             else:
                 order.left.append((change, pause))
+        if waited_ms >= PATIENCE_MS:
+            self.admitted -= order.appending  # they are stuck, and must not delay later drains too
+            behind, order.left = order.left, []
+            order.done += (change for change, _ in behind)
+            pauses = [pause for _, pause in behind]
+            _warn("the successor has not caught up in a drain, so records with acks=1 may be lost", pauses)
         if order.done and (not order.left or waited_ms >= _TOGETHER_MS):
             done, order.done = sorted(order.done, key=self._written_ms, reverse=True), []
             for changes in filter(None, (done[:_FIRST], done[_FIRST:])):
@@ -187,3 +198,9 @@ class Drains:
         writes = self._delayed.produce
         writes.check_and_complete(tp)  # the thread that moved the high watermark may not have got to it
         return is_committed or waited_ms >= _RESPONSES_MS or not Watched(writes)(tp)
+
+
+def _warn(text: str, pauses: list[Pause]) -> None:
+    if pauses:
+        names = ", ".join(str(each.partition.topic_partition) for each in pauses[:_NAMED])
+        logger.warning("%s%s: %s", names, f" and {len(pauses) - _NAMED} more" if len(pauses) > _NAMED else "", text)

@@ -61,7 +61,11 @@ def registry(action: str, port: int | None) -> None:
 @port_option
 @output_option
 def move_leader(topic: str, partition: int, to: int | None, port: int | None) -> None:
-    """Make another replica the leader of a partition."""
+    """Make another replica the leader of a partition.
+
+    It also becomes the preferred leader. The old leader does not drain the partition first, so records with acks=1
+    can be lost, as on Kafka.
+    """
     leader = ask_supervisor(directory_of(port), "move_leader", arguments=[topic, partition, to])
     say(f"Broker {leader} leads {topic}-{partition}.", leader=leader)
 

@@ -46,6 +46,10 @@ MOVED = {E.NOT_LEADER_OR_FOLLOWER}
 class Scripted(PlannedSite):
     send, answer = Holding.send, Holding.answer
 
+    @property
+    def warnings(self):
+        return [each.getMessage() for each in self.caplog.records if each.module == "drains"]
+
     def hold_back(self, *numbers):
         """These followers fetch nothing until the returned list is emptied."""
         held = [self.cluster.brokers[each].server.replica_manager.partitions for each in numbers]
@@ -83,9 +87,10 @@ class Scripted(PlannedSite):
 @pytest.fixture
 def site(tmp_path, caplog):
     import_tiering()
-    caplog.set_level(logging.CRITICAL)
+    caplog.set_level(logging.WARNING)
     with Cluster(0, tmp_path, 4, CONFIG | {"replica.fetch.backoff.ms": "20"}) as cluster:
         site = Scripted(cluster, Counter())
+        site.caplog = caplog
         site.install((4, 1, 2, 3))
         site.prefer(2)
         yield site
@@ -124,6 +129,8 @@ def test_the_successor_gets_the_whole_log_and_later_writes_are_not_appended(site
     assert (site.state.leader, waiting.codes, site.served()) == (2, set(), [b"early", b"waiting"])
     assert late.codes == MOVED or (order == "stop" and late.connection.closed)
     assert set(site.state.isr) == ({2, 3} if order in ("stop", "reassignment") else {1, 2, 3})
+    site.pause(3_000)
+    assert site.warnings == []
 
 
 def move_by_znode(site, replicas):
@@ -217,6 +224,7 @@ def test_a_successor_that_does_not_catch_up_is_elected_before_writes_resume(site
     site.until_draining()
     late = site.answer(site.write(b"late"))
     assert (site.finished(order).codes, site.state.leader, late.codes, late.ms < 1_000) == (set(), 2, MOVED, True)
+    assert site.warnings == ["queue-0: the successor has not caught up in a drain, so records with acks=1 may be lost"]
 
 
 @pytest.mark.parametrize("frozen", [1, 2])
@@ -250,6 +258,7 @@ def test_without_a_handover_held_requests_are_appended_whole_and_in_order(site):
     ends, codes, ms = site.run(send)
     assert (ends, codes, ms < 1_000, site.served()) == ((0, 1), {E.NONE}, True, values)
     assert site.drain_of(1) is Drain.NONE
+    assert site.warnings == ["queue-0: the drain has ended without a handover, so writes resume"]
 
 
 def test_a_drain_keeps_its_times_while_the_background_threads_are_busy(site):
