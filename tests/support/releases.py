@@ -35,6 +35,8 @@ MACHINES_RELEASE = "bee8153"
 SESSIONS_RELEASE = "11d0706"
 # The first that reads ahead and keeps a reserve on its disks. It adds no format.
 RESERVE_RELEASE = "8bb7b05"
+# The first that drains a leader and forks the servers of test clusters. It adds no format.
+DRAINS_RELEASE = "be23347"
 RELEASES = [
     JAVA_RELEASE,
     EMBEDDED_RELEASE,
@@ -45,6 +47,7 @@ RELEASES = [
     MACHINES_RELEASE,
     SESSIONS_RELEASE,
     RESERVE_RELEASE,
+    DRAINS_RELEASE,
 ]
 FIXTURES = GOLDEN / "releases"
 
