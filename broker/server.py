@@ -28,6 +28,7 @@ from odradek.broker.assembly._cluster import (
 )
 from odradek.broker.assembly._coordinators import start_coordinators, start_shares
 from odradek.broker.assembly._holds import start_holds
+from odradek.broker.assembly._isolation import watch_isolation
 from odradek.broker.assembly._reserves import keep_reserves
 from odradek.broker.assembly._security import secure_listeners, start_authorization
 from odradek.broker.assembly._space_gauges import report_space
@@ -207,6 +208,7 @@ class BrokerServer:
         context.start_gate.close(scheduler)
         watch_disks(context, scheduler, self.socket_server, self.health)
         keep_reserves(context, scheduler, self.health)
+        watch_isolation(context, self.session, self.socket_server, self.health, started)
         self.socket_server.start()
         started.add("membership", self._departure.start_timer)
         started.add("socket server", self.socket_server.shutdown)

@@ -12,7 +12,11 @@ from __future__ import annotations
 
 import logging
 
-from odradek.broker.replication.become_leader_or_follower import is_of_older_controller, leader_and_isr_error
+from odradek.broker.replication.become_leader_or_follower import (
+    is_of_older_controller,
+    leader_and_isr_error,
+    leader_and_isr_states,
+)
 from odradek.broker.replication.partition import Partition
 from odradek.broker.requests._named_topics import report_internal_topics
 from odradek.broker.requests.cluster_action import is_stale_broker_epoch, require_broker
@@ -51,7 +55,10 @@ def handle(call: Call[LeaderAndIsrRequest]) -> LeaderAndIsrResponse:
                 partition.leader_epoch,
             )
 
+    broker.isolation.expect_roles(state.replicas for _, _, state in leader_and_isr_states(request, call.version))
     response = broker.role_changes.become_leader_or_follower(request, call.version, on_leadership_change)
+    if not response.error_code:
+        broker.isolation.note_roles(request.broker_epoch)
     broker.replica_manager.drains.review(request.controller_epoch)
     return response
 

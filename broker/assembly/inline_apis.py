@@ -101,9 +101,10 @@ def _for_served_versions(
 ) -> Sequence[Request]:
     """Call a group handler with the requests whose version is served. The dispatcher refuses the others.
 
-    While a log directory is blocked, the dispatcher gets all but fetches, and knows which of them must wait.
+    While a log directory is blocked or the broker is isolated, the dispatcher gets all but fetches, and knows which of
+    them must wait or leave.
     """
-    if broker.stall_gate is not None and key != ApiKey.FETCH:
+    if (broker.stall_gate is not None or broker.isolation.is_isolated) and key != ApiKey.FETCH:
         return requests
     lowest, highest = broker.served_versions.get(key, (0, -1))
     for request in requests:

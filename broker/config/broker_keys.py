@@ -280,6 +280,7 @@ _KEYS = (
     ConfigKey("odradek.remote.store.request.timeout.ms", INT, "30000", LOW, rule=at_least(1), internal=True),
     ConfigKey("odradek.remote.store.secret.access.key", PASSWORD, None, MEDIUM, internal=True),
     ConfigKey("odradek.remote.store.session.token", PASSWORD, None, LOW, internal=True),
+    ConfigKey("odradek.isolation.detection.enable", BOOLEAN, "true", MEDIUM, internal=True),
     ConfigKey("odradek.replicas.share.machines", BOOLEAN, "false", LOW, internal=True),
     ConfigKey("odradek.max.in.flight.writes.per.connection", INT, "64", MEDIUM, rule=between(1, 1024), internal=True),
     ConfigKey("odradek.request.hold.max.ms", INT, "1000", LOW, rule=between(0, 10_000), internal=True),

@@ -13,12 +13,13 @@ is closed, and the controller sends the request again.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Any, Final, NamedTuple
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.become_leader_or_follower import leader_and_isr_states, stop_replica_states
 from odradek.broker.requests._failures import fail_call
+from odradek.broker.requests._used_partitions import Named, has_many, of_transaction, of_writing_group, produced
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_group_busy
 from odradek.broker.requests.registry import Call
@@ -31,16 +32,6 @@ from odradek.network.server.request import Request
 MAX_WAITING_BYTES: Final = 64 << 20
 """Of all waiting requests. One that does not fit is refused at once."""
 _COORDINATOR_WAIT_NS: Final = 1_000_000_000
-_MOST_VERSIONS_WITH_ONE_ID: Final = {ApiKey.OFFSET_FETCH: 7, ApiKey.ADD_PARTITIONS_TO_TXN: 3}
-
-Named = Callable[[Call[Any]], Iterable[TopicPartition]]
-
-
-def _produced(call: Call[Any]) -> Iterable[TopicPartition]:
-    names = call.broker.metadata_cache.snapshot.topic_names
-    for topic in call.request.topic_data:
-        name = topic.name or names.get(topic.topic_id, "")
-        yield from (TopicPartition(name, each.index) for each in topic.partition_data)
 
 
 def _of_groups(call: Call[Any], group_ids: Iterable[str]) -> Iterable[TopicPartition]:
@@ -53,31 +44,14 @@ def _of_groups(call: Call[Any], group_ids: Iterable[str]) -> Iterable[TopicParti
 
 
 def _of_group(call: Call[Any]) -> Iterable[TopicPartition]:
-    if _has_many(call):
+    if has_many(call):
         return _of_groups(call, [each.group_id for each in call.request.groups])
     return _of_groups(call, [call.request.group_id])
 
 
-def _of_writing_group(call: Call[Any]) -> Iterable[TopicPartition]:
-    return [TopicPartition(OFFSETS_TOPIC, call.broker.group_coordinator.partition_for(call.request.group_id))]
-
-
-def _of_transaction(call: Call[Any]) -> Iterable[TopicPartition]:
-    request = call.request
-    if _has_many(call):  # a broker verifies the transactions of many producers, and must not wait for one
-        return ()
-    is_old = call.header.api_key == ApiKey.ADD_PARTITIONS_TO_TXN
-    name = request.v3_and_below_transactional_id if is_old else request.transactional_id
-    return [TopicPartition(TRANSACTION_TOPIC, call.broker.txn_coordinator.store.partition_of(name))] if name else ()
-
-
-def _has_many(call: Call[Any]) -> bool:
-    return call.version > _MOST_VERSIONS_WITH_ONE_ID.get(ApiKey(call.header.api_key), call.version)
-
-
 _NAMED: Final[dict[int, Named]] = {
-    ApiKey.PRODUCE: _produced,
-    **dict.fromkeys((ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT, ApiKey.SYNC_GROUP), _of_writing_group),
+    ApiKey.PRODUCE: produced,
+    **dict.fromkeys((ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT, ApiKey.SYNC_GROUP), of_writing_group),
     **dict.fromkeys((ApiKey.HEARTBEAT, ApiKey.JOIN_GROUP, ApiKey.LEAVE_GROUP, ApiKey.OFFSET_FETCH), _of_group),
     **dict.fromkeys((ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.SHARE_GROUP_HEARTBEAT, ApiKey.OFFSET_DELETE), _of_group),
     ApiKey.DESCRIBE_GROUPS: lambda call: _of_groups(call, call.request.groups),
@@ -86,8 +60,8 @@ _NAMED: Final[dict[int, Named]] = {
     ApiKey.SHARE_GROUP_DESCRIBE: lambda call: _of_groups(call, call.request.group_ids),
     ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: lambda call: _of_groups(call, [each.group_id for each in call.request.groups]),
     **dict.fromkeys((ApiKey.ALTER_SHARE_GROUP_OFFSETS, ApiKey.DELETE_SHARE_GROUP_OFFSETS), _of_group),
-    **dict.fromkeys((ApiKey.INIT_PRODUCER_ID, ApiKey.ADD_PARTITIONS_TO_TXN), _of_transaction),
-    **dict.fromkeys((ApiKey.ADD_OFFSETS_TO_TXN, ApiKey.END_TXN), _of_transaction),
+    **dict.fromkeys((ApiKey.INIT_PRODUCER_ID, ApiKey.ADD_PARTITIONS_TO_TXN), of_transaction),
+    **dict.fromkeys((ApiKey.ADD_OFFSETS_TO_TXN, ApiKey.END_TXN), of_transaction),
 }
 _CHANGED: Final[dict[int, Named]] = {
     ApiKey.LEADER_AND_ISR: lambda call: (tp for _, tp, _ in leader_and_isr_states(call.request, call.version)),

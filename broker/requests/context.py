@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.cluster.features import Features
 from odradek.broker.fetching.conversion_queue import ConversionQueue, RunConversion, run_at_once
+from odradek.broker.replication._leader.isolation import Isolation
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests._holds.purgatory import Holds
 from odradek.broker.requests._read_ahead import ReadAhead
@@ -84,6 +85,7 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         self.action_queue = ActionQueue()
         self.start_gate = StartGate()
         self.holds = Holds()
+        self.isolation = Isolation()
         self.repeated_fetches = None
         """The broker does not use this released name."""
         self.read_ahead = ReadAhead(1)

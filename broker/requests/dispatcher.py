@@ -18,6 +18,7 @@ from odradek.broker.requests._failures import fail_call, refuse_malformed
 from odradek.broker.requests._group_gate import GATED, GroupGate
 from odradek.broker.requests._holds.coordinators import GROUP_APIS, holds_for_groups
 from odradek.broker.requests._holds.purgatory import resumes
+from odradek.broker.requests._isolated import is_turned_away
 from odradek.broker.requests._signs_of_life import note_unserved
 from odradek.broker.requests.broker_requests import is_from_broker
 from odradek.broker.requests.context import BrokerContext
@@ -86,6 +87,9 @@ class Dispatcher:
                 request.close_connection()
                 return
             request.connection.provisional = None
+        if self._broker.isolation.is_isolated and is_turned_away(self._broker, request):
+            request.close_connection()
+            return
         if (is_taken := self._broker.stall_gate) is not None and is_taken(call):
             note_unserved(call)
             return

@@ -205,6 +205,16 @@ class KazooHandle:
         except kazoo_errors.ZookeeperError as error:
             return Response(_code_of(error))
 
+    def probe(self, path: str, on_confirmed: Callable[[], None]) -> None:
+        """See `KazooSession.probe`. A server answers reads and pings by itself, but a multi only with the quorum."""
+        request = Multi((Check(path, -1),))
+
+        def on_response(pending: Any) -> None:
+            if pending.successful() and self._response(request, pending.value).ok:
+                on_confirmed()
+
+        self.issue(request).rawlink(on_response)
+
     def frame_bytes(self, request: Request) -> int:
         """The size that a server compares with its `jute.maxbuffer`."""
         return _REQUEST_HEADER_BYTES + len(self._wire(request).serialize())

@@ -162,6 +162,15 @@ class KazooSession:
         handle.start(timeout_ms, self._must_stop)
         handle.close()
 
+    def probe(self, path: str, on_confirmed: Callable[[], None]) -> None:
+        """Ask the quorum whether the session lives and the znode exists. It does not wait, and is never repeated.
+
+        Only if both hold is `on_confirmed` called, on kazoo's thread. Nothing is asked without a connection.
+        """
+        handle = self._handle
+        if handle is not None and handle.is_connected:
+            handle.probe(path, on_confirmed)
+
     @property
     def is_connected(self) -> bool:
         """Whether there is a session and it has a connection at this moment."""

@@ -42,6 +42,7 @@ from odradek.timer._spares import MAX_SPARES
 if TYPE_CHECKING:
     from odradek.network.server.connection_quotas import ConnectionQuotas
     from odradek.network.server.memory_pool import MemoryPool
+    from odradek.network.server.request import Request
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("network.server.processor")
@@ -146,6 +147,16 @@ class Processor:
     def close_negotiated(self) -> None:
         """Close the connections of clients that have named their software."""
         self._do_soon(self._table.close_negotiated)
+
+    def close_unanswered(self, picks: Callable[[Request], bool]) -> None:
+        """Close each connection at its first unanswered request that is picked, after the responses before it."""
+        self._do_soon(partial(self._close_unanswered, picks))
+
+    def _close_unanswered(self, picks: Callable[[Request], bool]) -> None:
+        for connection in [each for each in self._table if each.flow.owed]:
+            unanswered = (each for each in connection.flow.owed if not each.response_ready_ns)
+            if (request := next(filter(picks, unanswered), None)) is not None:
+                request.close_connection()
 
     def drain(self) -> None:
         """Read no more requests."""

@@ -153,6 +153,7 @@ class ResponseWriter:
         sent_requests, others = [], []
         for request, frame in zip(requests, frames):  # noqa: B905  (the keyword makes the call several times slower)
             connection: ServerConnection = request.link
+            request.response_ready_ns = now
             if is_here and connection.flow.settles_alone(request):
                 try:
                     sent = connection.send(frame)
@@ -169,7 +170,7 @@ class ResponseWriter:
             else:
                 others.append((request, frame))
             request.dequeued_ns = request.dequeued_ns or request.received_ns
-            request.response_ready_ns = request.response_dequeued_ns = now
+            request.response_dequeued_ns = now
             request.error_codes = error_codes
         if sent_requests:
             self._metrics.record_group(sent_requests, error_codes, now, self.now_ns())

@@ -209,6 +209,7 @@ def small_cluster_settings(brokers: int) -> dict[str, str]:
 _ONE_MACHINE = {
     "zookeeper.session.timeout.ms": "6000",
     "controlled.shutdown.retry.backoff.ms": "200",
+    "odradek.isolation.detection.enable": "false",
     "odradek.disk.use.root.blocks": "true",  # its ZooKeeper runs as the same user
 }
 # Only a plain `odradek dev` has this, because a cluster for tests must treat consumers as Kafka does.

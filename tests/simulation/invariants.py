@@ -11,6 +11,7 @@ class Invariant(Enum):
     MACHINE_COPIES = "a record that was acknowledged with acks=all is on min.insync.replicas machines"
     IDEMPOTENCE = "a producer's records are stored once and in order, and its retries are accepted"
     PLANNED_CHANGES = "a planned change of leader loses and repeats no record, and pauses writes only within its bound"
+    STEPPING_BACK = "a leader that may have been replaced steps back within two seconds, and no other does"
     CONNECTION_ORDER = "a connection gets its responses in the order of its requests"
     READ_AHEAD = "a broker reads ahead only to the allowed depth, and counts no memory for it at rest"
     REPLICAS_AGREE = "replicas hold the same records"

@@ -88,6 +88,10 @@ KEYS: dict[str, str] = {
     "in Apache Kafka.",
     "odradek.initial.features": "Features that a new cluster starts with: kafka4, tiered-storage, both or none. Has "
     "no effect on an existing cluster; use `odradek features enable` there.",
+    "odradek.isolation.detection.enable": "Whether a leader steps back when neither an in-sync follower on another "
+    "machine nor ZooKeeper responds: it holds writes to replicated partitions, and then closes the connections that "
+    "need it. With false it goes on as in Apache Kafka, and may acknowledge records that it later discards. odradek "
+    "dev and the pytest fixtures set false.",
     "odradek.disk.reserve.bytes": "Free space that is kept on the file system of each log directory. Below it, "
     "leadership moves to replicas with room, or producers get NOT_ENOUGH_REPLICAS. With -1 it is 5% of the file "
     "system, within 16 and 256 MiB, but at most 10%. With 0 there is none, and a full disk goes offline.",

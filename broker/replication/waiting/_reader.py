@@ -114,6 +114,11 @@ class Reader(KeptOperation, Generic[S]):
     def owner(self) -> FollowerKey:
         return FollowerKey(self.params.replica_id)
 
+    @property
+    def is_downloading(self) -> bool:
+        """Whether its fetch waits for the remote store."""
+        return bool(self._awaited)
+
     def in_order(self, subscriptions: list[S]) -> list[S]:
         """The order in which several get the room of a response."""
         return sorted(subscriptions, key=_rank)

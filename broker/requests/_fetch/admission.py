@@ -53,6 +53,7 @@ def serve(
             call = QuotaCall(request, None, broker) if has_quotas else None
             if is_broker := is_follower and (not checks or _may_act_as_broker(broker, request)):
                 connection.patience_ms = asked.max_wait_ms
+                broker.isolation.note_fetch(request, asked.replica_id, asked.max_wait_ms)
             if session_id or epoch != FINAL_EPOCH:
                 if isinstance(found := _session_of(broker, asked, session_id, epoch, snapshot), ErrorCode):
                     request.dequeued_ns = request.dequeued_ns or began_ns

@@ -5,6 +5,7 @@
 | a partition that this broker has yet to learn of | `holds_for_partitions` | the partition is unknown |
 | an `Obstacle` of a partition that this broker leads | `Gate` | the obstacle decides |
 | a planned change of the partition's leader, which is also an `Obstacle` | `Gate` | the append takes its course |
+| a sign that this broker has not been replaced | `Isolation`, which holds it | its connection is closed |
 
 A held request blocks its connection, and is later dispatched again whole. So the decision comes before any of its
 partitions is appended, and before any request behind it is gathered.
@@ -51,7 +52,9 @@ def gate_of(broker: BrokerContext) -> Gate | None:
     """None while no partition can have an obstacle, which is the rule. The requests must be in `Drains.admitted`."""
     replicas = broker.replica_manager
     guard = replicas.appender.guard
-    return Gate(broker, guard) if guard is not None or replicas.drains.pauses else None
+    if guard is None and not replicas.drains.pauses and broker.clock.monotonic_ns() < broker.isolation.until_ns:
+        return None
+    return Gate(broker, guard)
 
 
 class Gate:
@@ -60,10 +63,11 @@ class Gate:
     def __init__(self, broker: BrokerContext, guard: Guard | None) -> None:
         self._holds, self._news = broker.holds, broker.client_faults
         self._guard, self._pauses = guard, broker.replica_manager.drains.pauses
+        self._isolation = broker.isolation
         self._passed_bytes = 0
 
     def _obstacle(self, partition: Partition, acks: int) -> Obstacle | None:
-        """All reasons to wait for a partition are here.
+        """All reasons to wait for one partition are here.
 
         A write with `acks=0` passes a drain: nobody could tell its producer to repeat it at the successor.
         """
@@ -76,10 +80,13 @@ class Gate:
 
     def passes(self, produce: Produce) -> bool:
         """Whether the request meets no obstacle. If it meets one, nothing has changed."""
-        return not self._obstacles(produce)
+        return not (self._is_doubted(produce) or self._obstacles(produce))
 
     def holds(self, produce: Produce) -> bool:
         """Whether the request is held. If not, the caller appends it, with the batches that have met a refusal."""
+        if self._is_doubted(produce):
+            self._isolation.hold(produce.request)
+            return True
         if not (obstacles := self._obstacles(produce)):
             return False
         causes = {each.key: each.has_ended for each in obstacles.values()}
@@ -95,6 +102,10 @@ class Gate:
                     batches[route] = refused(batches[route].data, refusals[route])
             self._passed_bytes += sum(len(each.data) for each in batches.values() if not each.traits & REFUSED)
         return False
+
+    def _is_doubted(self, produce: Produce) -> bool:
+        partitions = (route.partition for topic in produce.topics for route in topic.batches)
+        return produce.acks != 0 and any(map(self._isolation.doubts, filter(None, partitions)))
 
     def _obstacles(self, produce: Produce) -> dict[Route, Obstacle]:
         """A request that has none counts as passed."""

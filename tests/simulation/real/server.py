@@ -109,6 +109,9 @@ class SimServer:
     def close_negotiated(self) -> None:
         self._processor.close_negotiated()
 
+    def close_unanswered(self, picks: Callable[[Request], bool]) -> None:
+        self._processor.close_unanswered(picks)
+
     def relieve(self, hold: Any) -> None:
         self._pool.relieve(hold)
         self._processor.relieve(hold)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
-from odradek.controller.zk.ops import Request, Response
+from odradek.controller.zk.ops import Check, Multi, Request, Response
 from odradek.controller.zk.session import ConnectTimeoutError, SessionExpiredError
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.network import Net
@@ -32,6 +33,7 @@ class SimSession(ModelSession):
         self._loss = loss
         self.last_loss_ms = 0
         """When a response was last lost."""
+        self.probes = 0
         self._renewing = False
         self._heard_ms = net.runtime.now_ms()
         self._wire = Condition()
@@ -63,6 +65,16 @@ class SimSession(ModelSession):
         if isinstance(client, SimSession) and client._process.alive:
             owner.fail(InvariantBroken(Invariant.LIVE_SESSIONS, f"{self._process.name} ends {session_id:#x}"))
         self._model.expire(session_id)
+
+    def probe(self, path: str, on_confirmed: Callable[[], None]) -> None:
+        def ask() -> None:
+            with suppress(SessionExpiredError):
+                if self.submit([Multi((Check(path, -1),))])[0].ok:
+                    on_confirmed()
+
+        self.probes += 1
+        if self.is_connected:
+            self._net.runtime.spawn(self._process, ask, "zk-probe")
 
     def _is_cut(self) -> bool:
         name = self._process.name

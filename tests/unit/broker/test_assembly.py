@@ -25,6 +25,7 @@ STOP_ORDER = [
     "drains",
     "socket server",
     "membership",
+    "isolation",
     "background scheduler",
     "group config listener",
     "client metrics listener",
