@@ -61,11 +61,13 @@ class AnyBroker:
             self._closed = True
             self._condition.notify_all()
 
-    def choose(self, deadline_ms: int) -> BrokerAddress:
+    def choose(self, deadline_ms: int, without: BrokerAddress | None = None) -> BrokerAddress:
         """Return a broker that responds, or the only one. Raises the errors of `ConnectionPool.call`."""
         probes: dict[BrokerAddress, _Probe] = {}
         with self._condition:
-            candidates = self._candidates()
+            candidates = [each for each in self._candidates() if without is None or _key(each) != _key(without)]
+            if not candidates:
+                raise ConnectionFailed("no other broker is known")
             while True:
                 for broker in candidates:
                     if len(candidates) == 1 or self._pool.has_just_responded(broker):

@@ -30,6 +30,8 @@ class History:
     """The number of connections that could not be set up since the last response."""
     rotation: int = 0
     """Each failure moves on to another of the host's IP addresses."""
+    broker_id: int = -1
+    """It is negative while the address is known only for bootstrapping."""
     _responded_ms: int | None = None
     _failed_ms: int = 0
     _error: ConnectionFailed | None = None

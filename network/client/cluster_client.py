@@ -2,7 +2,7 @@
 
 It finds the right broker for a request (any, a given one, the controller, a partition's leader, a group's coordinator),
 in the newest version that both know, and tries again within the time that a call has when a connection breaks or the
-broker turns out to be the wrong one.
+broker turns out to be the wrong one. It stops waiting for a silent broker when the others no longer list it.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.network.client._any_broker import AnyBroker
 from odradek.network.client._long_waits import LongWaits
+from odradek.network.client._lookout import Lookout
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, TopicMetadata
 from odradek.network.client.connection import (
     AuthenticationFailed,
@@ -171,8 +172,10 @@ class ClusterClient:
             max_idle_ms=max_idle_ms,
             waits=self.waits,
             on_lost_response=on_lost_response,
+            _has_left=lambda broker, left_ms: self.lookout.has_left(broker, left_ms),
         )
         self._any = AnyBroker(addresses, self._pool, clock, self.waits)
+        self.lookout: Lookout = Lookout(self._pool, self._any, clock)
         self._condition = threading.Condition()
         self._closed = False
         self._brokers: dict[int, BrokerAddress] = {}

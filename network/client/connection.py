@@ -7,10 +7,13 @@ strictly in order. Neither retries: a failure closes the connection and raises `
 from __future__ import annotations
 
 import contextlib
+import os
+import selectors
 import socket
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from odradek.network._sockets import AuthenticationFailed as AuthenticationFailed
@@ -29,6 +32,8 @@ if TYPE_CHECKING:
 MAX_RESPONSE_BYTES = 256 << 20
 _MAX_CORRELATION_ID = 2147483647
 _IOV_MAX = 64
+_SILENCE_MS, _ASK_AGAIN_MS = 1_000, 500
+"""After how long without progress `_has_left` is first asked, and then how often."""
 
 _OnSocket = Callable[[socket.socket], None]
 _Dial = Callable[[_OnSocket], tuple[socket.socket, Session | None]]
@@ -74,7 +79,10 @@ class Connection:
         wrap: SocketWrapper | None = None,
         receive_buffer_bytes: int = -1,
         rotation: int = 0,
+        _has_left: Callable[[int], bool] | None = None,
     ) -> None:
+        self._has_left = _has_left
+        """It gets the time that a silent call has left. If the broker has left its cluster, the call fails."""
         self.host = host
         self.port = port
         self.client_id = client_id
@@ -90,7 +98,8 @@ class Connection:
 
         def dial(on_socket: _OnSocket) -> tuple[socket.socket, Session | None]:
             try:
-                sock = _connect(host, port, connect_timeout_ms, receive_buffer_bytes, rotation, on_socket)
+                reach = partial(self._reach, on_socket, connect_timeout_ms)
+                sock = _connect(host, port, receive_buffer_bytes, rotation, reach)
                 return (sock, None) if wrap is None else _wrapped(sock, host, wrap)
             except AuthenticationFailed as error:
                 raise AuthenticationFailed(f"{host}:{port}: {error}") from None
@@ -101,6 +110,32 @@ class Connection:
 
     def _begin(self, dial: _Dial) -> None:
         self._socket, self._session = dial(lambda sock: None)
+
+    def _reach(self, on_socket: _OnSocket, timeout_ms: int, sock: socket.socket, address: Any) -> None:
+        deadline_ms = self._clock.monotonic_ms() + timeout_ms
+        sock.settimeout((timeout_ms if self._has_left is None else min(timeout_ms, _SILENCE_MS)) / 1000)
+        on_socket(sock)
+        try:
+            sock.connect(address)
+        except TimeoutError as error:
+            if error.errno or timeout_ms <= _SILENCE_MS:
+                raise
+            self._outwait(sock, selectors.EVENT_WRITE, deadline_ms)  # the system goes on connecting
+            if number := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+                raise OSError(number, os.strerror(number)) from None
+        sock.settimeout(timeout_ms / 1000)
+
+    def _outwait(self, sock: socket.socket, event: int, deadline_ms: int) -> None:
+        """After a timeout: return when the socket is ready. Raises at the deadline, or if the broker has left."""
+        if self._has_left is not None:
+            with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:
+                selector.register(sock, event)
+                while (left_ms := deadline_ms - self._clock.monotonic_ms()) > 0:
+                    if self._has_left(left_ms):
+                        raise ConnectionAbortedError("the broker has left the cluster")
+                    if selector.select(min(deadline_ms - self._clock.monotonic_ms(), _ASK_AGAIN_MS) / 1000):
+                        return
+        raise TimeoutError("timed out")
 
     @property
     def closed(self) -> bool:
@@ -215,12 +250,16 @@ class Connection:
         left = deadline_ms - self._clock.monotonic_ms()
         if left <= 0:
             raise TimeoutError("timed out")
-        self._socket.settimeout(left / 1000)
+        self._socket.settimeout((left if self._has_left is None else min(left, _SILENCE_MS)) / 1000)
 
     def _send_all(self, parts: list[Any], deadline_ms: int) -> None:
         while parts:
             self._wait_limit(deadline_ms)
-            sent = self._socket.send(parts[0]) if len(parts) == 1 else self._socket.sendmsg(parts[:_IOV_MAX])
+            try:
+                sent = self._socket.send(parts[0]) if len(parts) == 1 else self._socket.sendmsg(parts[:_IOV_MAX])
+            except TimeoutError:
+                self._outwait(self._socket, selectors.EVENT_WRITE, deadline_ms)
+                continue
             while parts and sent >= len(parts[0]):
                 sent -= len(parts.pop(0))
             if sent:
@@ -242,7 +281,11 @@ class Connection:
         filled = 0
         while filled < len(buffer):
             self._wait_limit(deadline_ms)
-            count = self._socket.recv_into(buffer[filled:])
+            try:
+                count = self._socket.recv_into(buffer[filled:])
+            except TimeoutError:
+                self._outwait(self._socket, selectors.EVENT_READ, deadline_ms)
+                continue
             if count == 0:
                 raise ConnectionResetError("closed by the peer")
             filled += count
@@ -259,7 +302,7 @@ def _wrapped(sock: socket.socket, host: str, wrap: SocketWrapper) -> tuple[socke
 
 
 def _connect(
-    host: str, port: int, timeout_ms: int, receive_buffer_bytes: int, rotation: int, on_socket: _OnSocket
+    host: str, port: int, receive_buffer_bytes: int, rotation: int, reach: Callable[[socket.socket, Any], None]
 ) -> socket.socket:
     """Connect to the first address of `host` that answers."""
     last: OSError | None = None
@@ -272,11 +315,9 @@ def _connect(
             last = last or error
             continue
         try:
-            sock.settimeout(timeout_ms / 1000)
             if receive_buffer_bytes != -1:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer_bytes)
-            on_socket(sock)
-            sock.connect(address)
+            reach(sock, address)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             return sock

@@ -76,7 +76,9 @@ class ConnectionPool:
         max_idle_ms: int = -1,
         waits: LongWaits | None = None,
         on_lost_response: Callable[[Request], None] | None = None,
+        _has_left: Callable[[BrokerAddress, int], bool] = lambda broker, left_ms: False,
     ) -> None:
+        self._has_left = _has_left
         self._on_lost_response = on_lost_response
         self._waits = waits or LongWaits(clock)
         self._open_connection = partial(
@@ -194,6 +196,8 @@ class ConnectionPool:
     def _take(self, broker: BrokerAddress, deadline_ms: int, negotiate: bool) -> Connection:
         address = (broker.host, broker.port)
         with self._condition:
+            if broker.id >= 0:
+                self._history(broker).broker_id = broker.id
             while True:
                 if self._closed:
                     raise ConnectionFailed("the client is closed")
@@ -234,7 +238,13 @@ class ConnectionPool:
             history = self._history(broker)
             timeout = min(self._connect_timeout.after(history.failures), self._left(deadline_ms))
             rotation = history.rotation
-        connection = self._open_connection(broker.host, broker.port, connect_timeout_ms=timeout, rotation=rotation)
+
+        def has_left(left_ms: int) -> bool:
+            return self._has_left(BrokerAddress(history.broker_id, broker.host, broker.port), left_ms)
+
+        connection = self._open_connection(
+            broker.host, broker.port, connect_timeout_ms=timeout, rotation=rotation, _has_left=has_left
+        )
         with self._condition:
             self._busy.add(connection)
             if self._closed:

@@ -9,14 +9,14 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from odradek.client._routing import Channel, Failure, address_of, is_retriable, leader_of, note_wait, receive
+from odradek.client._routing import Channel, Failure, address_of, has_left, is_retriable, leader_of, note_wait, receive
 from odradek.client._topics import TOPIC_PATIENCE_MS, described_topics, missing_partitions
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import BrokerAddress
-from odradek.network.client.connection import AuthenticationFailed, RequestTimedOut
+from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed, RequestTimedOut
 from odradek.network.client.connection_pool import choose_version
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
@@ -208,15 +208,12 @@ class Fetcher(Generic[T]):
                 selector.register(descriptor, selectors.EVENT_READ)
             ready = {key.fd for key, _ in selector.select(timeout_ms / 1000)}
         found: list[T] = []
-        oldest_ns = self._clock.monotonic_ns() - (self._settings.wait_ms + self._request_timeout_ms) * 1_000_000
+        due_ns = self._clock.monotonic_ns() - self._settings.wait_ms * 1_000_000
         for descriptor, route in waiting.items():
             if descriptor in ready:
                 found += self._receive(route)
-            elif self._lanes[route].sent_ns < oldest_ns:
-                self._lanes[route].channel.connection.close()  # the pool then distrusts its others to that broker
-                self._disconnect(route, RequestTimedOut(f"broker {route[0]} did not respond in time"))
-            elif self._clock.monotonic_ns() - self._lanes[route].sent_ns > self._settings.wait_ms * 1_000_000:
-                self._client.waits.note(address_of(self._lanes[route].channel.connection))
+            elif (late_ns := due_ns - self._lanes[route].sent_ns) > 0:
+                self._judge_late(route, late_ns / 1_000_000)
         if found and not self.needs_leaders:  # the brokers read on while the caller works
             self._send()
         return found
@@ -225,6 +222,18 @@ class Fetcher(Generic[T]):
         """Release the connections."""
         while self._lanes:
             self._lanes.popitem()[1].channel.close()
+
+    def _judge_late(self, route: tuple[int, int], late_ms: float) -> None:
+        broker, connection = route[0], self._lanes[route].channel.connection
+        if late_ms > self._request_timeout_ms:
+            failure: Failure = RequestTimedOut(f"broker {broker} did not respond in time")
+        elif has_left(self._client, broker, connection, late_ms):
+            failure = ConnectionFailed(f"broker {broker} has left the cluster")
+        else:
+            self._client.waits.note(address_of(connection))
+            return
+        connection.close()  # the pool then distrusts its others to that broker
+        self._disconnect(route, failure)
 
     def _find_leaders(self) -> None:
         for route in [route for route, lane in self._lanes.items() if not lane.requested]:

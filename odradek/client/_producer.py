@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.client._outgoing import Batch
-from odradek.client._routing import Channel, Failure, address_of, is_retriable, leader_of, note_wait, receive
+from odradek.client._routing import Channel, Failure, address_of, has_left, is_retriable, leader_of, note_wait, receive
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.log.records.batch import increment_sequence
@@ -90,6 +90,7 @@ class _Request(NamedTuple):
     leader: int
     connection: Connection
     batches: dict[TopicPartition, _Waiting]
+    sent_ms: int
 
 
 class Producer:
@@ -149,8 +150,12 @@ class Producer:
         """Pause, but only until a response arrives, which is then handled."""
         if not self._in_flight:
             pause(self._clock, duration_ms)
-        elif (oldest := self._in_flight[0].connection).closed or select.select([oldest], [], [], duration_ms / 1000)[0]:
+            return
+        leader, oldest, _, sent_ms = self._in_flight[0]
+        if oldest.closed or select.select([oldest], [], [], duration_ms / 1000)[0]:
             self._step()
+        elif has_left(self._client, leader, oldest, self._clock.monotonic_ms() - sent_ms):
+            oldest.close()
 
     def close(self) -> None:
         """Drop the unacknowledged batches and return the connections to the client. `send` may follow."""
@@ -286,7 +291,7 @@ class Producer:
             self._retry(batches, error)
             return
         if acks:
-            self._in_flight.append(_Request(leader, connection, batches))
+            self._in_flight.append(_Request(leader, connection, batches, self._clock.monotonic_ms()))
         else:
             self._client.waits.responded(address_of(connection))  # no response will end the wait
             for partition, waiting in batches.items():

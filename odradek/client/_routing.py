@@ -14,6 +14,7 @@ from odradek.network.client.connection_pool import Versions
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 Failure = ApiError | OSError
+_SILENCE_MS = 1_000
 
 
 def leader_of(topics: Mapping[str, TopicMetadata], partition: TopicPartition) -> int:
@@ -45,6 +46,12 @@ def note_wait(client: ClusterClient, topic: str, failure: Failure, waited_ms: in
 
 def address_of(connection: Connection) -> BrokerAddress:
     return BrokerAddress(-1, connection.host, connection.port)
+
+
+def has_left(client: ClusterClient, broker_id: int, connection: Connection, silent_ms: float) -> bool:
+    """For a caller that waits on the connection's descriptor by itself: whether that wait is in vain."""
+    broker = BrokerAddress(broker_id, connection.host, connection.port)
+    return silent_ms > _SILENCE_MS and client.lookout.has_left(broker)
 
 
 def receive(client: ClusterClient, connection: Connection, timeout_ms: int) -> Any:
