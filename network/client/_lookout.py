@@ -11,7 +11,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING, Final
 
 from odradek.network.client._any_broker import AnyBroker
-from odradek.network.client.cluster_metadata import BrokerAddress
+from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata
 from odradek.network.client.connection_pool import ConnectionPool, UnsupportedVersion
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.metadata import MetadataRequest
@@ -54,8 +54,10 @@ class Lookout:
     def _look_up(self, silent: BrokerAddress, deadline_ms: int) -> Collection[int] | None:
         try:
             other = self._brokers.choose(deadline_ms, without=silent)
-            response = self._pool.call(other, MetadataRequest(topics=[]), deadline_ms)
+            found = ClusterMetadata.of(self._pool.call(other, MetadataRequest(topics=[]), deadline_ms))
         except (OSError, ProtocolError, UnsupportedVersion):
             return None
-        members = {each.node_id for each in response.brokers}
-        return members if response.controller_id in members else None  # a broker that is starting lists only itself
+        if found.controller_id not in found.brokers:  # a broker that is starting lists only itself
+            return None
+        self._brokers.update(found.brokers.values())
+        return found.brokers
