@@ -50,6 +50,10 @@ _OUTSIDE: dict[int, str] = {
     History.MISMATCHED: "replicas have the directory of another topic of the same name, and do not serve. Stop the "
     "broker and move the directory out of log.dirs",
 }
+_UNFOLLOWED = (
+    "no follower is in sync with these brokers. If that lasts, a firewall or a wrong advertised.listeners probably "
+    "keeps the other machines from their inter-broker port"
+)
 _ONLY_COPIES = (
     "replicas have the directory of another topic of the same name, and no other replica serves their partitions, so "
     "these may be the only copies. Start any absent replica first. If all replicas are named here, as after a restore "
@@ -304,6 +308,8 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
             f"{counted(len(picture.under_replicated), 'partition')} under-replicated",
             picture.under_replicated,
         )
+    if unfollowed := _unfollowed(picture):
+        tell(Severity.WARNING, _UNFOLLOWED, unfollowed)
     for text, directories in _outside_by_remedy(picture).items():
         tell(Severity.WARNING, text, directories)
     for text in picture._machines.differences():
@@ -333,6 +339,22 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         text = f"{skew} % of the partitions are not led by their preferred replica; run `odradek elect-leaders --all`"
         tell(Severity.WARNING, text)
     return sorted(found, key=lambda finding: -finding.severity)
+
+
+def _unfollowed(picture: Picture) -> list[int]:
+    """The leaders that have no follower in any ISR, although one of their followers is in sync with other brokers."""
+    followers: dict[int, set[int]] = {}
+    followed, in_sync, moving = set(), set[int](), set(picture.reassigning)
+    for tp, each in picture.partitions.items():
+        if each.leader >= 0:
+            in_sync.update(each.isr)
+            if len(each.isr) > 1:
+                followed.add(each.leader)
+            elif tp not in moving:
+                followers.setdefault(each.leader, set()).update(set(each.replicas) - {each.leader})
+    excused = {*picture.silent, *(broker for broker, _ in picture._outside)}
+    excused.update(disk.broker for disk in picture.disks if disk.is_full or disk.error)
+    return sorted(leader for leader in followers.keys() - followed if followers[leader] & (in_sync - excused))
 
 
 def _remedies(disk: Disk) -> str:

@@ -63,6 +63,22 @@ def test_the_worst_comes_first() -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("isrs", "silent", "named"),
+    [
+        (([0], [0], [1, 0, 2]), [], ["0"]),
+        (([0], [0, 2], [1, 0, 2]), [], []),
+        (([0], [0], [1]), [1], ["1"]),
+        (([0, 1], [0, 1], [1, 0]), [], []),
+    ],
+)
+def test_a_leader_that_no_running_follower_reaches_is_named(isrs, silent, named):
+    seen = picture(*(partition(number, isr[0], [0, 1, 2], isr) for number, isr in enumerate(isrs)))
+    seen.silent = silent
+    texts = [each.text for each in findings(seen, LIMITS) if "inter-broker port" in each.text]
+    assert [each.rpartition(": ")[2] for each in texts] == named
+
+
 def waiting(number, offline, **standing):
     return replace(partition(number, -1, [0, 1, 2], [1]), offline_replicas=offline, standing=Standing(**standing))
 
