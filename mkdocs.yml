@@ -106,6 +106,7 @@ nav:
           - Overview: operations/README.md
           - Rolling restart: operations/rolling-restart.md
           - Upgrading: operations/upgrading.md
+          - A machine fails: operations/failed-machine.md
           - Replacing a broker or its data: operations/replacing-a-broker.md
           - Storage and recovery: operations/storage-recovery.md
           - A disk is full: operations/full-disk.md

@@ -149,10 +149,18 @@ def test_the_unit_waits_for_late_disks_and_writes_nothing_below_them(cluster):
         host.shell(f"mv /disks/{disk}.late /disks/{disk}")
 
 
-def test_a_machine_is_cut_off(cluster):
+def test_failed_machine(cluster):
+    def isolations():
+        return [
+            host.shell("journalctl -u odradek@$ID").count("this broker is isolated") for host in cluster.hosts.values()
+        ]
+
+    cluster.shell("odradek elect-leaders --all")
+    before = isolations()
     cluster.hosts[2].plug(False)
     cluster.application("advance")
     cluster.hosts[2].plug(True)
+    assert isolations() == [before[0], before[1], before[2] + 1]
 
 
 def test_rolling_restart(cluster):

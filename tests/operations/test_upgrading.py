@@ -1,5 +1,7 @@
 """A cluster that the previous release's own page has installed is upgraded, and keeps its settings, paths and ids."""
 
+import re
+
 import pytest
 
 from tests.operations.hosts import CLONE, running_site
@@ -9,6 +11,10 @@ from tests.support.platforms import linux_only
 from tests.support.releases import SESSIONS_RELEASE, source_of
 
 KEPT = "sha256sum /etc/odradek/*.{properties,pem} /etc/zookeeper/*.{cfg,pem} /var/lib/zookeeper/myid"
+
+
+def last_values(host, file):
+    return dict(re.findall(r"^(tickTime|\w+Limit|\S+(?:Timeout|timeout\.ms))=(.*)$", host.shell(f"cat {file}"), re.M))
 
 
 @linux_only("namespaces")
@@ -37,5 +43,9 @@ def test_upgrading(tmp_path):
             for host in hosts:
                 assert host.shell("odradek --version") != version
                 host.shell('cd $FILES; for unit in *.service; do cmp "$unit" "/etc/systemd/system/$unit" || exit; done')
+            cluster.follow(page_text("failed-machine.md"))
+            for host in hosts:
+                assert last_values(host, "/etc/zookeeper/zoo.cfg") == last_values(host, "$FILES/zoo.cfg") != {}
+                assert last_values(host, "/etc/odradek/$ID.properties") == last_values(host, "$FILES/server.properties")
             cluster.rebuild_machine_2()
             assert "server.0=" in cluster.hosts[2].shell("cat /etc/zookeeper/zoo.cfg")
