@@ -1,0 +1,120 @@
+"""What happens to the machines. Each fault begins when its function is called, and ends with the stack that it gets."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from typing import NamedTuple
+
+from benchmarks.lost_machine.machines import LIMIT_S, MACHINES, Machines
+from odradek.client._topics import create_topic
+
+_PARTITIONS = 5_000
+
+
+class Fault(NamedTuple):
+    title: str
+    begin: Callable[[Machines, int, ExitStack], None]
+    """It gets the number of the machine that fails."""
+    seconds: float | None = None
+    """None: until the clients have gone on."""
+    has_roles: bool = False
+    """Whether that machine has the controller and ZooKeeper's leader."""
+    is_silent: bool = False
+    """Whether the machine closes no connection, so that clients need settings."""
+    prepare: Callable[[Machines], None] = lambda machines: None
+
+
+def _drop(machines: Machines, victim: int, rules: list[list[str]], stack: ExitStack) -> None:
+    machines.network.drop(victim, rules)
+    stack.callback(machines.network.mend, victim, rules)
+
+
+def _cut(machines: Machines, victim: int, stack: ExitStack) -> None:
+    others = ",".join(host for number, host in enumerate(machines.hosts) if number != victim)
+    _drop(machines, victim, machines.network.rules("both", others), stack)
+
+
+def _lose(machines: Machines, victim: int, stack: ExitStack) -> None:
+    _drop(machines, victim, machines.network.rules("both"), stack)
+
+
+def _kill(machines: Machines, victim: int, stack: ExitStack) -> None:
+    machines.cluster.brokers[victim].kill()
+    stack.callback(machines.cluster.brokers[victim].start)
+
+
+def _freeze(machines: Machines, victim: int, stack: ExitStack) -> None:
+    """All processes of the machine stand still, but its kernel still takes connections and requests."""
+    listed = subprocess.run(["ip", "netns", "pids", f"broker-{victim}"], capture_output=True, text=True, check=True)
+    for pid in map(int, listed.stdout.split()):
+        os.kill(pid, signal.SIGSTOP)
+        stack.callback(os.kill, pid, signal.SIGCONT)
+
+
+def _run_beside(command: list[str], stack: ExitStack) -> None:
+    stack.callback(stack.enter_context(subprocess.Popen(command)).terminate)
+
+
+def _spin(machines: Machines, victim: int, stack: ExitStack) -> None:
+    for _ in range(3 * (os.cpu_count() or 1)):
+        _run_beside([sys.executable, "-c", "while True: pass"], stack)
+
+
+def _slow_syncs(machines: Machines, victim: int, stack: ExitStack) -> None:
+    calls = "fsync,fdatasync"
+    delay = ["strace", "-fqq", "-o", os.devnull, f"-etrace={calls}", f"-einject={calls}:delay_enter=3s"]
+    _run_beside([*delay, *(f"-p{each.pid}" for each in machines.zookeepers.values())], stack)
+    time.sleep(1)
+    create_topic(machines.client, "written-slowly", 3, len(MACHINES))
+
+
+def _stop_zookeeper(machines: Machines, number: int, stack: ExitStack) -> None:
+    machines.zookeepers[number].kill()
+    stack.callback(machines.start_zookeeper, number)
+
+
+def _restart_zookeepers(machines: Machines, victim: int, stack: ExitStack) -> None:
+    for number in MACHINES:
+        with ExitStack() as restart:
+            _stop_zookeeper(machines, number, restart)
+        machines.wait_for_quorum()
+
+
+def _lose_zookeeper(machines: Machines, victim: int, stack: ExitStack) -> None:
+    machines.zookeepers[victim].signal(signal.SIGSTOP)
+    stack.callback(machines.zookeepers[victim].signal, signal.SIGCONT)
+
+
+def _stop_all_zookeepers(machines: Machines, victim: int, stack: ExitStack) -> None:
+    _kill(machines, victim, stack)
+    for number in MACHINES:
+        _stop_zookeeper(machines, number, stack)
+
+
+def _create_many(machines: Machines) -> None:
+    create_topic(machines.client, "many", _PARTITIONS, len(MACHINES), timeout_ms=1_000 * LIMIT_S)
+
+
+FAULTS = {
+    "cut": Fault("Cut off", _cut),
+    "cut-leader": Fault("Cut off, with the leaders", _cut, has_roles=True),
+    "killed": Fault("Broker killed", _kill),
+    "lost": Fault("Lost", _lose, is_silent=True),
+    "lost-leader": Fault("Lost, with the leaders", _lose, has_roles=True, is_silent=True),
+    "thawed": Fault("Frozen for 10 s", _freeze, 10),
+    # No other broker may count as isolated, or lose its session.
+    "busy": Fault("Busy cores", _spin, 20),
+    "frozen": Fault("Frozen for 2 s", _freeze, 2),
+    "failover": Fault(f"Controller killed, {_PARTITIONS:,} partitions", _kill, has_roles=True, prepare=_create_many),
+    "zookeeper-restart": Fault("ZooKeeper restarted", _restart_zookeepers, 1),
+    "zookeeper-leader": Fault("ZooKeeper's leader lost", _lose_zookeeper, 20, has_roles=True),
+    "zookeeper-slow": Fault("ZooKeeper's syncs take 3 s", _slow_syncs, 10),
+    "zookeeper-down": Fault("ZooKeeper and a broker down", _stop_all_zookeepers, 15),
+}
+MEASURED = tuple(FAULTS)[:5]

@@ -1,0 +1,73 @@
+"""Three machines with Apache ZooKeeper and real clients, by the benchmark's command. Its waits are not judged here."""
+
+import json
+import os
+import subprocess
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from tests.campaign import isolation
+from tests.support.cluster import python_environment
+from tests.support.platforms import linux_only
+from tests.support.prerequisites import require, unavailable
+
+pytestmark = [linux_only("namespaces"), pytest.mark.timeout(900)]
+
+CLIENTS = "--clients", "librdkafka", "aiokafka", "Odradek"
+FAULT_S = 25
+"""Below the clients' request timeouts, so one that waits this long has not been sent on."""
+
+
+@pytest.fixture
+def suffer(tmp_path):
+    def suffer(fault, *options):
+        file, command = tmp_path / "result.json", [sys.executable, "-m", "benchmarks.lost_machine", *CLIENTS]
+        arguments = ["--faults", fault, "--seconds", str(FAULT_S), "--json", file, "--keep", tmp_path, *options]
+        inside, mark = isolation.command([*command, *arguments])
+        if inside[0] == sys.executable:
+            unavailable(f"needs network namespaces: {mark}")
+        subprocess.run([*command, *arguments], env=os.environ | python_environment(), check=True)
+        victim, _, isolated, expired, costs = json.loads(file.read_text())[fault]
+        return SimpleNamespace(
+            isolated=[each == victim for each in isolated],
+            expired=[each == victim for each in expired],
+            wait_s={name: max(cost[:2]) for name, cost in costs.items()},
+            lost_at_s=[each for cost in costs.values() for each in cost[3]],
+        )
+
+    return suffer
+
+
+@pytest.mark.parametrize("options", [["--tls"], ["--processes", "2"]], ids=["TLS", "processes"])
+def test_clients_leave_a_machine_that_is_cut_off(suffer, options):
+    result = suffer("cut", *options)
+    assert (result.isolated, result.expired) == ([True], [True])
+    assert max(result.wait_s.values()) < FAULT_S
+    assert max(result.lost_at_s, default=0) < 2.5  # the rules take a moment
+
+
+def test_our_client_leaves_a_lost_machine_which_loses_nothing_at_its_return(suffer):
+    result = suffer("lost")
+    assert (result.isolated, result.expired) == ([True], [True])
+    assert max(wait_s for name, wait_s in result.wait_s.items() if "settings" in name or name == "Odradek") < FAULT_S
+    assert max(result.lost_at_s, default=0) < 0.5
+
+
+def test_a_thawed_machine_loses_nothing_that_was_sent_to_it(suffer):
+    result = suffer("thawed")
+    assert (result.expired, max(result.lost_at_s, default=0) < 0.5) == ([True], True)
+
+
+@pytest.mark.parametrize("fault", ["frozen", "zookeeper-restart", "zookeeper-leader", "zookeeper-slow"])
+def test_a_healthy_broker_keeps_still(suffer, fault):
+    if fault == "zookeeper-slow":
+        require("strace")
+    result = suffer(fault, "--tls")
+    assert (result.isolated, result.expired, result.lost_at_s) == ([], [], [])
+
+
+def test_two_brokers_go_on_without_zookeeper(suffer):
+    result = suffer("zookeeper-down")
+    assert (result.isolated, result.expired) == ([], [])
