@@ -9,6 +9,7 @@ import pytest
 from odradek.broker.api import offset_fetch
 from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.classic.requests import LeavingMember
+from odradek.broker.replication._leader.isolation import Isolation
 from odradek.broker.requests import _group_gate
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.security.authorization import Operation
@@ -56,7 +57,7 @@ class World(Coordinator):
     def dispatch(self, key, message, allowed, handle=None, stall_gate=None):
         """Send a request on a new connection, as a user with the `allowed` operations."""
         authorizer = Mock(allows_everything=False, authorize=lambda _, operation, *rest, **more: operation in allowed)
-        broker = Mock(group_coordinator=self.core, authorizer=authorizer, stall_gate=stall_gate)
+        broker = Mock(group_coordinator=self.core, authorizer=authorizer, stall_gate=stall_gate, isolation=Isolation())
         handler = Mock(min_version=9, max_version=9, needs_brokers=False, handle=handle)
         request = Mock(held=None, header=RequestHeader(key, 9, 1, ""), message=message, connection=self.connect())
         Dispatcher(broker, {key: handler}).handle(request)

@@ -10,6 +10,7 @@ import pytest
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.quotas.quotas import Quotas
+from odradek.broker.replication._leader.isolation import Isolation
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.quota_call import QuotaCall
@@ -50,6 +51,7 @@ def test_only_who_may_act_as_a_broker_is_exempt(allowed: bool, kinds: list[int])
         action_queue=ActionQueue(),
         start_gate=StartGate(),
         stall_gate=None,
+        isolation=Isolation(),
         quotas=quotas,
         authorizer=SimpleNamespace(authorize=lambda *_, **__: allowed),
         controller=SimpleNamespace(controlled_shutdown=lambda _, respond: respond(ControlledShutdownResponse())),
