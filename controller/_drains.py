@@ -9,28 +9,43 @@ The announcement comes first, so that no write is held while a successor is busy
 whose leader epoch or successor has changed meanwhile goes through both steps again, within the same limit. Whatever is
 left at the limit gets its election without a drain. `broker/replication/_leader/drains.py` has the brokers' part.
 
+A plan that `can_wait` elects only what has drained and is still paused, and defers the rest. Its announcement also goes
+to the leaders, and has a `LIMIT_MS` of its own, so it pauses nothing beside a broker that is stalled or still busy.
+
 Nothing is stored, and the event thread never waits. Only the event thread calls this module.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
-from typing import Final, NamedTuple
+from operator import attrgetter
+from typing import Any, ClassVar, Final, NamedTuple
 
 from odradek.controller import outgoing_requests
+from odradek.controller._reply import Reply
 from odradek.controller.broker_channels import BrokerChannels
 from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.leader_election_rules import Election
 from odradek.controller.partition_state_machine import Rule
+from odradek.controller.zk.payloads import PartitionState
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Drained, PlannedChange, PlannedChanges, Reports, carried, tags_of
+from odradek.network.protocol._replica_tags import (
+    Drained,
+    DrainOutcome,
+    PlannedChange,
+    PlannedChanges,
+    Reports,
+    carried,
+    tags_of,
+)
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrResponse
+from odradek.timer.metrics import NULL_METRICS, Metrics
 
 logger = logging.getLogger("controller.election_requests")
 
@@ -41,8 +56,43 @@ DRAIN_MS: Final = 1_000
 """A leader takes writes again after this long."""
 PATIENCE_MS: Final = 750
 """It reports a partition that has not drained by then, so that the election still comes before those writes."""
+_ELECTION_MS: Final = 200
+"""A report is late if less of the pause is left for the election."""
 EXPECT_MS: Final = LIMIT_MS + DRAIN_MS
 """A successor expects its role for this long."""
+assert PATIENCE_MS + _ELECTION_MS < DRAIN_MS <= LIMIT_MS - _ANNOUNCE_MS
+
+_SAFE: Final = DrainOutcome.DRAINED, DrainOutcome.UNKNOWN
+"""An earlier release cannot do better, however long an election waits."""
+
+States = dict[TopicPartition, PartitionState]
+Elections = dict[TopicPartition, Election | Exception]
+
+
+class Plan:
+    """The elections that one request wants. Its methods are called in this order."""
+
+    state: ClassVar[ControllerState]
+    can_wait: ClassVar[bool] = False
+
+    def partitions(self) -> Iterable[TopicPartition]:
+        """Those that may get another leader. This may refuse the request by raising."""
+        raise NotImplementedError
+
+    def rule(self, states: States) -> Elections:
+        """Who would lead them now. It changes nothing."""
+        raise NotImplementedError
+
+    def begin(self, draining: Collection[TopicPartition]) -> None:
+        """Only these partitions have leaders to drain."""
+
+    def hand_over(self, partitions: list[TopicPartition]) -> None:
+        """It gets each draining partition at most once, and must check it again."""
+        raise NotImplementedError
+
+    def defer(self, partitions: list[TopicPartition]) -> None:
+        """A plan that `can_wait` gets the others here."""
+        raise NotImplementedError
 
 
 class _Change(NamedTuple):
@@ -52,22 +102,22 @@ class _Change(NamedTuple):
 
 
 Changes = dict[TopicPartition, _Change]
+_Role = Callable[[_Change], int]
+_LEADER: Final[_Role] = attrgetter("leader")
+_SUCCESSOR: Final[_Role] = attrgetter("successor")
 
 
 @dataclass(slots=True, eq=False)
-class _Plan:
-    """The elections of one request."""
-
-    state: ControllerState
-    rule: Rule
-    hand_over: Callable[[list[TopicPartition]], object]
-    then: Callable[[], object]
-    abandon: Callable[[], object]
+class _Progress:
+    plan: Plan
+    reply: Reply[Any]
     number: int = 0
     """Of its current round, so that the responses and reports of an earlier one are ignored."""
     asked: Changes = field(default_factory=dict)
     unaware: set[int] = field(default_factory=set)
-    """The successors that the leaders' step waits for."""
+    """The brokers that the leaders' step waits for."""
+    ordered_ms: int = 0
+    """When that step began. No leader has got its order earlier."""
     overtaken: list[TopicPartition] = field(default_factory=list)
     """These wait for the next round."""
 
@@ -86,8 +136,13 @@ class Drains:
         self._context = context
         self._channels = channels
         self._put = enqueue
-        self._plans: list[_Plan] = []
+        self._plans: list[_Progress] = []
         self._numbers = count(1)
+        self.count_in(NULL_METRICS)
+
+    def count_in(self, metrics: Metrics) -> None:
+        meter = partial(metrics.meter, "kafka.controller", "ControllerStats", "DrainsPerSec")
+        self._outcomes = {each: meter(outcome=each.name.lower()) for each in DrainOutcome}
 
     def needed(self, partitions: Iterable[TopicPartition], rule: Rule) -> Changes:
         """Those in which `rule` would replace a leader that can drain."""
@@ -98,41 +153,33 @@ class Drains:
             if isinstance(election, Election) and election.state and election.state.leader != states[each].leader
         }
 
-    def begin(
-        self,
-        state: ControllerState,
-        changes: Changes,
-        rule: Rule,
-        hand_over: Callable[[list[TopicPartition]], object],
-        then: Callable[[], object] = lambda: None,
-        abandon: Callable[[], object] = lambda: None,
-    ) -> bool:
-        """Drain what `rule` has `needed`. Returns False, and calls nothing, if that is empty.
-
-        Later events pass each partition to `hand_over` once, which must check it again, and call `then` after the last.
-        If the term ends first, `abandon` is called instead.
-        """
+    def begin(self, plan: Plan, reply: Reply[Any] | None = None) -> Collection[TopicPartition]:
+        """Returns the partitions that drain. If there are any, `reply` is sent after the last, or is abandoned."""
+        changes = self.needed(plan.partitions(), plan.rule)
+        plan.begin(changes.keys())
         if changes:
-            plan = _Plan(state, rule, hand_over, then, abandon)
-            self._plans.append(plan)
-            self._later(plan, "DrainEnded", partial(self._give_up, plan), LIMIT_MS)
-            self._announce(plan, dict(changes))
-        return bool(changes)
+            run = _Progress(plan, reply or Reply(lambda: None))
+            self._plans.append(run)
+            if not plan.can_wait:
+                self._later(run, "DrainEnded", partial(self._give_up, run), LIMIT_MS)
+            self._announce(run, dict(changes))
+        return changes.keys()
 
     def take_report(self, broker: int, drained: Drained) -> None:
         if drained.controller_epoch == self._context.epoch:
-            for plan in [each for each in self._plans if each.number == drained.number]:
-                self._settle(plan, broker, {TopicPartition(each.topic, each.partition) for each in drained.changes})
+            for run in [each for each in self._plans if each.number == drained.number]:
+                waited_ms = self._context.ballots.timing.now_ms() - run.ordered_ms
+                self._settle(run, broker, {_partition(each): _outcome(each, waited_ms) for each in drained.changes})
 
     def without_draining(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
         """A stopping leader counts as offline, but its plan replaces it for as long as it is alive."""
-        planned = {each for plan in self._plans for each in (*plan.asked, *plan.overtaken)}
+        planned = {each for run in self._plans if not run.plan.can_wait for each in (*run.asked, *run.overtaken)}
         return [each for each in partitions if not (each in planned and self._can_drain(each))]
 
     def abandon_all(self) -> None:
         plans, self._plans = self._plans, []
-        for plan in plans:
-            plan.abandon()
+        for run in plans:
+            run.reply.abandon()
 
     def _can_drain(self, partition: TopicPartition) -> bool:
         """Its leader is alive, and no replica is on Apache Kafka."""
@@ -144,84 +191,135 @@ class Drains:
             and not context.is_queued_for_deletion(partition.topic)
         )
 
-    def _announce(self, plan: _Plan, changes: Changes) -> None:
-        number = plan.number = next(self._numbers)
-        plan.asked, plan.overtaken, plan.unaware = changes, [], {each.successor for each in changes.values()}
-        self._later(plan, "DrainAnnounced", partial(self._note_aware, plan, number, set(plan.unaware)), _ANNOUNCE_MS)
-        self._send(plan, lambda change: change.successor, lambda broker, _: self._note_aware(plan, number, {broker}))
+    def _announce(self, run: _Progress, changes: Changes) -> None:
+        number = run.number = next(self._numbers)
+        run.asked, run.overtaken, run.unaware = changes, [], {each.successor for each in changes.values()}
+        if run.plan.can_wait:
+            run.unaware.update(each.leader for each in changes.values())
+        limit_ms = LIMIT_MS if run.plan.can_wait else _ANNOUNCE_MS
+        self._later(run, "DrainAnnounced", partial(self._end_announcement, run, number), limit_ms)
+        self._send(run, run.unaware, _SUCCESSOR, lambda broker, _: self._note_aware(run, number, broker))
 
-    def _note_aware(self, plan: _Plan, number: int, successors: set[int]) -> None:
-        if plan.number == number and plan.unaware:
-            plan.unaware -= successors
-            if not plan.unaware:
-                self._send(plan, lambda change: change.leader, partial(self._note_leader, plan, number))
+    def _note_aware(self, run: _Progress, number: int, broker: int) -> None:
+        if run.number == number and run.unaware:
+            run.unaware.discard(broker)
+            if not run.unaware:
+                self._order(run)
 
-    def _note_leader(self, plan: _Plan, number: int, broker: int, response: LeaderAndIsrResponse) -> None:
+    def _end_announcement(self, run: _Progress, number: int) -> None:
+        if run.number == number and run.unaware:
+            silent, run.unaware = run.unaware, set()
+            if run.plan.can_wait:
+                self._lose(run, [each for each, it in run.asked.items() if silent & {it.leader, it.successor}])
+            if run.asked:
+                self._order(run)
+            else:
+                self._end(run)
+
+    def _order(self, run: _Progress) -> None:
+        run.ordered_ms = self._context.ballots.timing.now_ms()
+        if run.plan.can_wait:
+            self._later(run, "DrainEnded", partial(self._give_up, run), LIMIT_MS)
+        leaders = {each.leader for each in run.asked.values()}
+        self._send(run, leaders, _LEADER, partial(self._note_leader, run, run.number))
+
+    def _note_leader(self, run: _Progress, number: int, broker: int, response: LeaderAndIsrResponse) -> None:
         """An earlier release ignores the changes, and so will not report."""
         reports = carried(response, Reports)
-        if plan.number == number and not (reports is not None and reports.is_draining):
-            self._settle(plan, broker, plan.asked)
+        if run.number == number and not (reports is not None and reports.is_draining):
+            self._settle(run, broker, dict.fromkeys(run.asked, DrainOutcome.UNKNOWN))
 
-    def _settle(self, plan: _Plan, broker: int, partitions: Collection[TopicPartition]) -> None:
+    def _settle(self, run: _Progress, broker: int, outcomes: Mapping[TopicPartition, DrainOutcome]) -> None:
         """The leader of these partitions has done what it can."""
-        drained = {each: it for each, it in plan.asked.items() if it.leader == broker and each in partitions}
-        changes = self.needed(drained, plan.rule)
+        plan = run.plan
+        reported = {each: it for each, it in run.asked.items() if it.leader == broker and each in outcomes}
+        changes = self.needed(reported, plan.rule)
         ready: list[TopicPartition] = []
-        for partition, change in drained.items():
-            del plan.asked[partition]
-            (ready if changes.get(partition, change) == change else plan.overtaken).append(partition)
+        deferred: list[TopicPartition] = []
+        for partition, change in reported.items():
+            del run.asked[partition]
+            self._outcomes[outcomes[partition]].mark()
+            if changes.get(partition, change) != change:
+                run.overtaken.append(partition)
+            else:
+                (deferred if plan.can_wait and outcomes[partition] not in _SAFE else ready).append(partition)
+        if deferred:
+            plan.defer(deferred)
         if ready:
             plan.hand_over(ready)
-        if plan.asked:
+        if run.asked:
             return
-        again = self.needed(plan.overtaken, plan.rule)
-        if needless := [each for each in plan.overtaken if each not in again]:
+        again = self.needed(run.overtaken, plan.rule)
+        if needless := [each for each in run.overtaken if each not in again]:
             plan.hand_over(needless)
         if again:
-            self._announce(plan, again)
+            self._announce(run, again)
         else:
-            self._end(plan)
+            self._end(run)
 
-    def _give_up(self, plan: _Plan) -> None:
+    def _give_up(self, run: _Progress) -> None:
         try:
-            if left := [*plan.asked, *plan.overtaken]:
-                logger.warning("Electing leaders for %d partitions that were not drained in time", len(left))
-                plan.hand_over(left)
+            self._lose(run, [*run.asked, *run.overtaken])
         finally:
-            self._end(plan)
+            self._end(run)
 
-    def _end(self, plan: _Plan) -> None:
-        self._plans.remove(plan)
-        plan.then()
+    def _lose(self, run: _Progress, partitions: list[TopicPartition]) -> None:
+        """A broker has not responded in time for these."""
+        if not partitions:
+            return
+        for partition in partitions:
+            run.asked.pop(partition, None)
+        self._outcomes[DrainOutcome.UNANSWERED].mark(len(partitions))
+        if run.plan.can_wait:
+            run.plan.defer(partitions)
+        else:
+            logger.warning("Electing leaders for %d partitions that were not drained in time", len(partitions))
+            run.plan.hand_over(partitions)
+
+    def _end(self, run: _Progress) -> None:
+        self._plans.remove(run)
+        run.reply.send()
 
     def _send(
-        self, plan: _Plan, recipient: Callable[[_Change], int], answered: Callable[[int, LeaderAndIsrResponse], None]
+        self, run: _Progress, brokers: set[int], role: _Role, answered: Callable[[int, LeaderAndIsrResponse], None]
     ) -> None:
-        """In LeaderAndIsr requests without partitions."""
+        """Each of the brokers gets the changes in which it has this role, in a LeaderAndIsr without partitions."""
         version = self._config.leader_and_isr_version
-        by_broker: dict[int, list[PlannedChange]] = {}
-        for (topic, index), change in plan.asked.items():
-            by_broker.setdefault(recipient(change), []).append(
+        by_broker: dict[int, list[PlannedChange]] = {each: [] for each in brokers}
+        for (topic, index), change in run.asked.items():
+            by_broker[role(change)].append(
                 PlannedChange(
                     topic=topic, partition=index, leader_epoch=change.leader_epoch, successor=change.successor
                 )
             )
 
         def on_response(broker: int, response: LeaderAndIsrResponse) -> None:
-            self._enqueue(plan, f"DrainResponseReceived({broker})", partial(answered, broker, response))
+            self._enqueue(run, f"DrainResponseReceived({broker})", partial(answered, broker, response))
 
         for broker in sorted(by_broker.keys() & self._context.brokers.keys()):
             request = outgoing_requests.leader_and_isr(version, self._config, self._context, broker, ())
-            request.unknown_tags = tags_of(PlannedChanges(number=plan.number, changes=by_broker[broker]))
+            planned = PlannedChanges(number=run.number, changes=by_broker[broker], can_wait=run.plan.can_wait)
+            request.unknown_tags = tags_of(planned)
             self._channels.send(broker, request, version, partial(on_response, broker))
 
-    def _later(self, plan: _Plan, name: str, process: Callable[[], None], delay_ms: int) -> None:
+    def _later(self, run: _Progress, name: str, process: Callable[[], None], delay_ms: int) -> None:
         def enqueue() -> None:
-            if plan in self._plans:
-                self._enqueue(plan, name, process)
+            if run in self._plans:
+                self._enqueue(run, name, process)
 
         self._context.ballots.timing.call_in(delay_ms, enqueue)
 
-    def _enqueue(self, plan: _Plan, name: str, process: Callable[[], None]) -> None:
+    def _enqueue(self, run: _Progress, name: str, process: Callable[[], None]) -> None:
         """For any thread. The event does nothing once the plan is over."""
-        self._put(name, plan.state, lambda: process() if plan in self._plans else None)
+        self._put(name, run.plan.state, lambda: process() if run in self._plans else None)
+
+
+def _partition(change: PlannedChange) -> TopicPartition:
+    return TopicPartition(change.topic, change.partition)
+
+
+def _outcome(change: PlannedChange, waited_ms: int) -> DrainOutcome:
+    """A report may have been under way or queued for long, and a second plan finds a pause that is partly over."""
+    if change.outcome == DrainOutcome.DRAINED and waited_ms + _ELECTION_MS > change.pause_ms:
+        return DrainOutcome.EXPIRED
+    return DrainOutcome(change.outcome) if change.outcome in iter(DrainOutcome) else DrainOutcome.UNKNOWN

@@ -3,30 +3,28 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 
 from odradek.controller._replica_reports import take_reports
+from odradek.controller._shutdowns import UNKNOWN_BROKER_EPOCH as UNKNOWN_BROKER_EPOCH
+from odradek.controller._shutdowns import Shutdown
 from odradek.controller._term import ChangeWatches
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
-from odradek.controller.leader_election_rules import Election
 from odradek.controller.reassignment import Reassignment
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topic_deletion import TopicDeletion
 from odradek.controller.zk import paths
 from odradek.controller.zk._machines import machine_by_broker, read_machines
 from odradek.controller.zk._registrations import Registration, current_registrations, read_registrations
-from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.payloads import BrokerInfo, PartitionState, PayloadError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Reports, carried
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrResponse
 
 logger = logging.getLogger("controller.broker_changes")
-
-UNKNOWN_BROKER_EPOCH = -1
 
 
 class BrokerChanges:
@@ -196,100 +194,18 @@ class BrokerChanges:
         take_reports(self._core, self._reassignment, broker, carried(response, Reports))
 
     def controlled_shutdown(
-        self,
-        broker: int,
-        broker_epoch: int,
-        together: Mapping[int, int] | None = None,
-        *,
-        _drained: Collection[TopicPartition] = (),
+        self, broker: int, broker_epoch: int, together: Mapping[int, int] | None = None
     ) -> list[TopicPartition]:
-        """Move leadership away from a broker that wants to stop; returns what it still leads.
+        """Move leadership away from a broker that wants to stop, without a drain; returns what it still leads.
 
         `together` has the epochs of the brokers that stop with it. They get no leadership. A partition is not
-        returned if its other replicas are stopping too, or some are and the rest are down: no retry would move it.
+        returned if all its other replicas are stopping or down: no retry would move it.
 
         Raises `ControllerMovedError` if this is not the controller, and `ApiError`.
         """
-        core, context, together = self._core, self._core.context, together or {}
-        self._note_stopping(broker, broker_epoch, together)
-        logger.info("Shutting down broker %d", broker)
-        led, followed = self._replicated_partitions(broker)
-        led = [each for each in led if each not in _drained]
-        followed = [each for each in followed if each not in _drained or broker in context.leadership[each].isr]
-        core.partitions.change(led, PartitionStatus.ONLINE, core.partitions.controlled_shutdown_rule())
-        with core.batch as batch:
-            for partition in followed:
-                batch.add_stop_replica([broker], partition, delete=False)
-        core.replicas.change([PartitionReplica(partition, broker) for partition in followed], ReplicaStatus.OFFLINE)
-        stopping = context.shutting_down.union(together) - {broker}
-
-        def may_move(partition: TopicPartition) -> bool:
-            replicas = context.replicas(partition)
-            return stopping.isdisjoint(replicas) or any(map(context.is_live, replicas))
-
-        return list(filter(may_move, self._replicated_partitions(broker)[0]))
-
-    def _drain(
-        self,
-        broker: int,
-        broker_epoch: int,
-        together: Mapping[int, int],
-        drained: set[TopicPartition],
-        then: Callable[[], None],
-        abandon: Callable[[], None],
-    ) -> bool:
-        """Move what can be `drained`, before `controlled_shutdown`, whose errors it has. See `Drains.begin`."""
-        core, context, elect = self._core, self._core.context, self._core.partitions.controlled_shutdown_rule()
-        self._note_stopping(broker, broker_epoch, together)
-
-        def still_led(partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
-            led = context.by_leader[broker] if broker in context.shutting_down else ()
-            return [each for each in partitions if each in led and not context.is_queued_for_deletion(each.topic)]
-
-        def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
-            return elect({each: states[each] for each in still_led(states)})
-
-        def hand_over(partitions: list[TopicPartition]) -> None:
-            core.partitions.change(still_led(partitions), PartitionStatus.ONLINE, elect)
-
-        changes = core.drains.needed(self._replicated_partitions(broker)[0], rule)
-        drained.update(changes)
-        return core.drains.begin(ControllerState.CONTROLLED_SHUTDOWN, changes, rule, hand_over, then, abandon)
-
-    def _note_stopping(self, broker: int, broker_epoch: int, together: Mapping[int, int]) -> None:
-        context = self._core.context
-        if context.epoch == 0:
-            raise ControllerMovedError("this broker is not the controller")
-        if broker_epoch != UNKNOWN_BROKER_EPOCH:
-            registered = context.brokers.get(broker)
-            if registered is None:
-                raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, f"Broker {broker} is not registered")
-            if broker_epoch < registered.epoch:
-                raise ApiError(
-                    ErrorCode.STALE_BROKER_EPOCH,
-                    f"Broker epoch {broker_epoch} is older than the registered {registered.epoch}",
-                )
-        if broker not in context.brokers:
-            raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, f"Broker id {broker} does not exist.")
-        context.shutting_down.add(broker)
-        context.shutting_down.update(
-            each.id for each in context.brokers.values() if together.get(each.id) == each.epoch
-        )
+        return Shutdown(self._core, broker, broker_epoch, together or {}).finish()
 
     # -- consequences --------------------------------------------------------------------------------------------------
-
-    def _replicated_partitions(self, broker: int) -> tuple[list[TopicPartition], list[TopicPartition]]:
-        """Partitions with other replicas too, on this broker: those it leads, those it follows."""
-        context = self._core.context
-        led: list[TopicPartition] = []
-        followed: list[TopicPartition] = []
-        for partition in sorted(context.by_broker.get(broker, ())):
-            state = context.leadership.get(partition)
-            replicated = len(context.replicas(partition)) > 1
-            if state is None or not replicated or context.is_queued_for_deletion(partition.topic):
-                continue
-            (led if state.leader == broker else followed).append(partition)
-        return led, followed
 
     def _forget(self, brokers: Collection[int]) -> None:
         for broker in brokers:

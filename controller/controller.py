@@ -123,6 +123,7 @@ class Controller(ControllerRequests):
             self._events.put,
             chance,
         )
+        core.drains.count_in(metrics)
         self._topics = TopicChanges(core)
         self._deletion = TopicDeletion(core, self._topics.unwatch)
         self._reassignment = Reassignment(core, self._deletion)

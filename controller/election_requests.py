@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
 
+from odradek.controller._preferred import PreferredElection, Rebalance
+from odradek.controller._reply import Reply
 from odradek.controller._term import enqueue_in_term
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
@@ -56,6 +58,9 @@ class LeaderElections:
 
     def __init__(self, core: ControllerCore) -> None:
         self._core = core
+        self._rebalance = Rebalance(
+            core, partial(self._run, election=ElectionType.PREFERRED, trigger=ElectionTrigger.AUTO)
+        )
 
     def from_api(
         self, partitions: Sequence[TopicPartition], election: ElectionType
@@ -80,12 +85,12 @@ class LeaderElections:
             else:
                 self.from_znode()
 
-        is_draining = False
+        draining: Collection[TopicPartition] = ()
         try:
             elect = partial(self._run, election=ElectionType.PREFERRED, trigger=ElectionTrigger.ZNODE)
-            is_draining = self._prefer(ControllerState.MANUAL_LEADER_BALANCE, partitions, elect, finish)
+            draining = self._core.drains.begin(PreferredElection(self._core, partitions, elect), Reply(finish))
         finally:
-            if not is_draining:
+            if not draining:
                 self.finish_znode()
 
     def pending_at_failover(self) -> None:
@@ -116,45 +121,7 @@ class LeaderElections:
 
     def rebalance(self) -> None:
         """Give partitions back to their preferred leaders, for brokers where too many are led elsewhere."""
-        context, config = self._core.context, self._core.config
-        preferred: dict[int, list[TopicPartition]] = {}
-        for partition in context.all_partitions():
-            replicas = context.replicas(partition)
-            if replicas and not context.is_queued_for_deletion(partition.topic):
-                preferred.setdefault(replicas[0], []).append(partition)
-        limit = config.leader_imbalance_per_broker_percentage / 100
-        for broker in sorted(preferred):
-            partitions = preferred[broker]
-            elsewhere = [
-                item
-                for item in partitions
-                if (state := context.leadership.get(item)) is not None and state.leader != broker
-            ]
-            if len(elsewhere) / len(partitions) <= limit:
-                continue
-            candidates = [
-                item
-                for item in elsewhere
-                if context.is_replica_online(broker, item) and broker in context.leadership[item].isr
-            ]
-            if candidates:
-                logger.info("Moving the leadership of %d partitions back to broker %d", len(candidates), broker)
-            elect = partial(self._run, election=ElectionType.PREFERRED, trigger=ElectionTrigger.AUTO)
-            self._prefer(ControllerState.AUTO_LEADER_BALANCE, candidates, elect)
-
-    def _prefer(
-        self,
-        state: ControllerState,
-        partitions: Sequence[TopicPartition],
-        elect: Callable[[list[TopicPartition]], object],
-        then: Callable[[], None] = lambda: None,
-        abandon: Callable[[], None] = lambda: None,
-    ) -> bool:
-        """`elect` preferred leaders: now, or once the leader that they replace has drained. See `Drains.begin`."""
-        drains, rule = self._core.drains, self._core.partitions.preferred_rule()
-        changes = drains.needed(partitions, rule)
-        elect([each for each in partitions if each not in changes])
-        return drains.begin(state, changes, rule, elect, then, abandon)
+        self._rebalance.check()
 
     def _run(
         self, partitions: Sequence[TopicPartition], election: ElectionType, trigger: ElectionTrigger

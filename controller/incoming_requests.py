@@ -10,8 +10,13 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TypeVar
+from typing import Any, TypeVar
 
+from odradek.controller._drains import Plan
+from odradek.controller._move_plans import DroppedLeaders
+from odradek.controller._preferred import PreferredElection
+from odradek.controller._reply import Reply
+from odradek.controller._shutdowns import Shutdown
 from odradek.controller._term import enqueue_in_term
 from odradek.controller.broker_changes import BrokerChanges
 from odradek.controller.context import ControllerContext
@@ -27,7 +32,7 @@ from odradek.controller.zk.session import SessionExpiredError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._machine_tags import StoppingBrokers
 from odradek.network.protocol._replica_tags import carried
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.allocate_producer_ids import (
     AllocateProducerIdsRequest,
     AllocateProducerIdsResponse,
@@ -59,8 +64,6 @@ from odradek.network.protocol.messages.update_features import (
 logger = logging.getLogger("controller.incoming_requests")
 
 ResultT = TypeVar("ResultT")
-_Drain = Callable[[Callable[[], None], Callable[[], None]], bool]
-"""`Drains.begin` with all but its last two arguments."""
 
 
 class ControllerRequests:
@@ -121,19 +124,10 @@ class ControllerRequests:
                 )
             )
 
-        def work() -> Iterable[TopicPartition]:
-            return self._brokers.controlled_shutdown(
-                request.broker_id, request.broker_epoch, together, _drained=drained
-            )
-
-        drained: set[TopicPartition] = set()
-        drain = partial(self._brokers._drain, request.broker_id, request.broker_epoch, together, drained)
-        self._core.enqueue(
-            f"ControlledShutdown({request.broker_id})",
-            ControllerState.CONTROLLED_SHUTDOWN,
-            lambda: _serve_drained(drain, work, answer, refuse, ErrorCode.STALE_CONTROLLER_EPOCH),
-            lambda: refuse(ErrorCode.STALE_CONTROLLER_EPOCH),
-        )
+        plan = Shutdown(self._core, request.broker_id, request.broker_epoch, together)
+        reply = Reply(plan.finish, answer, refuse, ErrorCode.STALE_CONTROLLER_EPOCH)
+        serve = partial(self._serve, reply, plan)
+        self._core.enqueue(f"ControlledShutdown({request.broker_id})", plan.state, serve, reply.abandon)
 
     def elect_leaders(
         self,
@@ -153,9 +147,8 @@ class ControllerRequests:
         if election is ElectionType.UNCLEAN or _is_injected:
             self._request(name, state, lambda: elect(partitions), callback, refuse)
             return
-        results: dict[TopicPartition, ElectionResult] = {}
-        drain = partial(self._elections._prefer, state, partitions, lambda some: results.update(elect(some)))
-        self._request(name, state, lambda: results, callback, refuse, drain)
+        plan = PreferredElection(self._core, partitions, elect)
+        self._request(name, state, lambda: plan.results, callback, refuse, plan)
 
     def alter_partition_reassignments(
         self,
@@ -193,7 +186,7 @@ class ControllerRequests:
             lambda: self._reassignment.from_api(targets, allow_replication_factor_change=allow_change),
             answer,
             lambda code: callback(AlterPartitionReassignmentsResponse(error_code=code, error_message=code.message)),
-            partial(self._reassignment._drain_dropped, targets, allow_change),
+            DroppedLeaders(self._core, targets, allow_change),
         )
 
     def list_partition_reassignments(
@@ -308,54 +301,14 @@ class ControllerRequests:
         work: Callable[[], ResultT],
         answer: Callable[[ResultT], None],
         refuse: Callable[[ErrorCode], None],
-        drain: _Drain | None = None,
+        plan: Plan | None = None,
     ) -> None:
         """Enqueue a request: answered with what `work` returns, or refused (NOT_CONTROLLER if this one is not)."""
+        reply = Reply(work, answer, refuse)
+        self._core.enqueue(
+            name, state, lambda: self._serve(reply, plan) if self.is_active else reply.abandon(), reply.abandon
+        )
 
-        def run() -> None:
-            if self.is_active:
-                _serve_drained(drain, work, answer, refuse, ErrorCode.NOT_CONTROLLER)
-            else:
-                refuse(ErrorCode.NOT_CONTROLLER)
-
-        self._core.enqueue(name, state, run, lambda: refuse(ErrorCode.NOT_CONTROLLER))
-
-
-def _serve_drained(
-    drain: _Drain | None,
-    work: Callable[[], ResultT],
-    answer: Callable[[ResultT], None],
-    refuse: Callable[[ErrorCode], None],
-    when_moved: ErrorCode,
-) -> None:
-    """`_serve`, in a later event if the request replaces leaders that have to drain first."""
-    serve = partial(_serve, work, answer, refuse, when_moved)
-    if drain is None:
-        serve()
-    else:
-        begin = partial(drain, serve, partial(refuse, when_moved))
-        _serve(begin, lambda is_draining: None if is_draining else serve(), refuse, when_moved)
-
-
-def _serve(
-    work: Callable[[], ResultT],
-    answer: Callable[[ResultT], None],
-    refuse: Callable[[ErrorCode], None],
-    when_moved: ErrorCode,
-) -> None:
-    """Answer exactly once, with what `work` returns or raises; `when_moved` is for a controller that has lost its term.
-
-    What the event thread has to know of is raised again.
-    """
-    try:
-        result = work()
-    except (ControllerMovedError, SessionExpiredError):
-        refuse(when_moved)
-        raise
-    except ApiError as error:
-        refuse(error.code)
-        return
-    except Exception:
-        refuse(ErrorCode.UNKNOWN_SERVER_ERROR)
-        raise
-    answer(result)
+    def _serve(self, reply: Reply[Any], plan: Plan | None) -> None:
+        """The reply comes in a later event if the plan replaces leaders that have to drain first."""
+        reply.send_unless(lambda: plan is not None and self._core.drains.begin(plan, reply))

@@ -20,17 +20,18 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from odradek.controller._move_plans import DroppedLeaders, ReadyMoves, keeps_leader, refusal_of
+from odradek.controller._reply import Reply
 from odradek.controller._term import ChangeWatches, enqueue_in_term
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
-from odradek.controller.leader_election_rules import Election
 from odradek.controller.state_writes import write_states
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topic_deletion import TopicDeletion
 from odradek.controller.zk import paths
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.ops import Code
-from odradek.controller.zk.payloads import NO_LEADER, PartitionState, PayloadError, ReplicaAssignment, TopicZnode
+from odradek.controller.zk.payloads import PartitionState, PayloadError, ReplicaAssignment, TopicZnode
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -80,8 +81,8 @@ class Reassignment:
                 accepted[partition] = current.reassign_to(current.origin)
             elif target is None:
                 results[partition] = PartitionError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
-            elif error := self._validate(current, target, allow_replication_factor_change):
-                results[partition] = error
+            elif refusal := refusal_of(self._core.context, current, target, allow_replication_factor_change):
+                results[partition] = PartitionError(*refusal)
             else:
                 accepted[partition] = current.reassign_to(target)
         self._remove_from_znode(lambda partition, _: partition in accepted)
@@ -101,7 +102,8 @@ class Reassignment:
         except PayloadError as error:
             logger.warning("Ignoring an invalid %s: %s", paths.REASSIGN_PARTITIONS, error)
             return set()
-        if not is_drained and self._drain_dropped(targets, True, partial(self._from_znode, is_drained=True)):
+        again = Reply(partial(self._from_znode, is_drained=True))
+        if not is_drained and core.drains.begin(DroppedLeaders(core, targets, may_change_factor=True), again):
             return set()
         current = core.context.assignment
         results = self._trigger({item: current(item).reassign_to(target) for item, target in targets.items()})
@@ -143,10 +145,11 @@ class Reassignment:
 
     def complete_ready(self, partitions: Iterable[TopicPartition]) -> None:
         """Their ISRs changed: those that are moving enter phase B if the whole target is in it."""
+        self._advance(self._ready_of(partitions))
+
+    def _ready_of(self, partitions: Iterable[TopicPartition]) -> _Moves:
         context = self._core.context
-        self._advance(
-            self._ready({each: context.assignment(each) for each in partitions if each in context.reassigning})
-        )
+        return self._ready({each: context.assignment(each) for each in partitions if each in context.reassigning})
 
     def isr_changed(self, partition: TopicPartition) -> None:
         """The watched state znode of a moving partition changed (IBP before AlterPartition)."""
@@ -167,33 +170,6 @@ class Reassignment:
         self._watches.clear()
 
     # -- deciding ------------------------------------------------------------------------------------------------------
-
-    def _validate(
-        self, current: ReplicaAssignment, target: Sequence[int], may_change_factor: bool
-    ) -> PartitionError | None:
-        def refuse(message: str) -> PartitionError:
-            return PartitionError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, message)
-
-        if not target:
-            return refuse("Empty replica list specified in partition reassignment.")
-        if any(broker < 0 for broker in target):
-            return refuse("Invalid broker id in replica list.")
-        if len(set(target)) != len(target):
-            return refuse("Duplicate replica ids in partition reassignment replica list.")
-        adding = current.reassign_to(target).adding
-        live = self._core.context.live_ids
-        if not live.issuperset(adding):
-            return refuse(
-                f"Replica assignment has brokers that are not alive. Replica list: {list(adding)}, "
-                f"live broker list: {sorted(live)}"
-            )
-        # During a reassignment, the replication factor is that of its target. An unknown partition has none.
-        factor = len(current.target)
-        if may_change_factor or factor in (0, len(target)):
-            return None
-        return PartitionError(
-            ErrorCode.INVALID_REPLICATION_FACTOR, f"The replication factor is changed from {factor} to {len(target)}"
-        )
 
     def _trigger(self, wanted: Mapping[TopicPartition, ReplicaAssignment]) -> dict[TopicPartition, PartitionError]:
         context = self._core.context
@@ -266,64 +242,14 @@ class Reassignment:
         for group in groups:
             ready = self._ready(group)
             self._begin_copying({each: move for each, move in group.items() if each not in ready})
-            draining = self._drain(ready)
+            draining = self._core.drains.begin(ReadyMoves(self._core, ready, self._finish_drained))
             if ready := {each: move for each, move in ready.items() if each not in draining}:
                 failed |= self._finish(ready)
         return failed
 
-    def _drain(self, ready: _Moves) -> Collection[TopicPartition]:
-        """Returns those whose leader is alive and does not stay. They enter phase B once it has drained."""
-        core, context = self._core, self._core.context
-
-        def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
-            moving = {each: state for each, state in states.items() if each in context.reassigning}
-            leaving = {each: it for each, it in moving.items() if not self._stays(each, context.assignment(each))}
-            return core.partitions.reassignment_rule()(leaving)
-
-        def finish(drained: list[TopicPartition]) -> None:
-            if moves := self._ready(
-                {each: context.assignment(each) for each in drained if each in context.reassigning}
-            ):
-                self._finish(moves)
-
-        changes = core.drains.needed(ready, rule)
-        core.drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, changes, rule, finish)
-        return changes
-
-    def _drain_dropped(
-        self,
-        targets: Targets,
-        may_change_factor: bool,
-        then: Callable[[], object],
-        abandon: Callable[[], None] = lambda: None,
-    ) -> bool:
-        """Before a request is served: replace the leaders that it drops with a running move. See `Drains.begin`."""
-        core, context = self._core, self._core.context
-
-        def elect(partition: TopicPartition, state: PartitionState) -> Election | Exception:
-            current, target = context.assignment(partition), targets[partition]
-            unneeded = set(current.adding).difference(target or ())
-            if state.leader not in unneeded or (
-                target is not None and self._validate(current, target, may_change_factor)
-            ):
-                return Election(None)
-            return core.partitions.handover_rule(unneeded)({partition: state})[partition]
-
-        def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
-            return {each: elect(each, state) for each, state in states.items()}
-
-        def hand_over(drained: list[TopicPartition]) -> None:
-            core.partitions.change(list(core.drains.needed(drained, rule)), PartitionStatus.ONLINE, rule)
-
-        changes = core.drains.needed(filter(context.reassigning.__contains__, targets), rule)
-        return core.drains.begin(ControllerState.ALTER_PARTITION_REASSIGNMENT, changes, rule, hand_over, then, abandon)
-
-    def _stays(self, partition: TopicPartition, move: ReplicaAssignment) -> bool:
-        """Whether the partition keeps its leader in phase B."""
-        context = self._core.context
-        state = context.leadership.get(partition)
-        leader = NO_LEADER if state is None else state.leader
-        return leader in move.target and context.is_replica_online(leader, partition)
+    def _finish_drained(self, drained: list[TopicPartition]) -> None:
+        if moves := self._ready_of(drained):
+            self._finish(moves)
 
     def _update_assignments(self, moves: _Moves) -> dict[TopicPartition, Exception]:
         """Phase U."""
@@ -377,7 +303,7 @@ class Reassignment:
 
     def _move_leaders(self, targets: _Moves) -> None:
         core = self._core
-        staying = {each: target for each, target in targets.items() if self._stays(each, target)}
+        staying = {each: target for each, target in targets.items() if keeps_leader(self._core.context, each, target)}
         # So that the leader learns of the new assignment and takes no removed replica into the ISR again.
         self._raise_leader_epochs(staying)
         others = [each for each in targets if each not in staying]

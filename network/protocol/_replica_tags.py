@@ -158,6 +158,22 @@ class Handover(Struct):
     successors: list[int] = array(int32)
 
 
+class DrainOutcome(IntEnum):
+    UNKNOWN = 0
+    """The leader is of an earlier release, which does not tell."""
+    DRAINED = 1
+    BEHIND = 2
+    """The successor has not caught up."""
+    UNREPLICATED = 3
+    """The successor has everything, but writes with acks=all still wait for another follower."""
+    OUTDATED = 4
+    """The broker does not lead in that epoch, or its disk is stalled."""
+    EXPIRED = 5
+    """Writes have resumed, or would do so before the election."""
+    UNANSWERED = 6
+    """Only the controller finds this: the leader or the successor has not responded in time."""
+
+
 class PlannedChange(Struct):
     """The leader in `leader_epoch` is to be replaced by `successor`."""
 
@@ -165,6 +181,9 @@ class PlannedChange(Struct):
     partition: int = int32()
     leader_epoch: int = int32()
     successor: int = int32()
+    outcome: int = int8(tag=0)
+    pause_ms: int = int32(tag=1)
+    """In a report: its `DrainOutcome`, and for how long after the order's arrival the leader's writes wait."""
 
 
 class PlannedChanges(Message, flexible=0):
@@ -172,10 +191,12 @@ class PlannedChanges(Message, flexible=0):
 
     number: int = int64()
     changes: list[PlannedChange] = array(PlannedChange)
+    can_wait: bool = boolean(tag=0)
+    """Whether a partition that does not drain keeps its leader."""
 
 
 class Drained(Struct):
-    """From a leader: these of the `PlannedChanges` can now take place."""
+    """From a leader: a longer wait would not help these of the `PlannedChanges`."""
 
     controller_epoch: int = int32()
     number: int = int64()

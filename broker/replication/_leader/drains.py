@@ -25,7 +25,7 @@ from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.controller._drains import DRAIN_MS, EXPECT_MS, PATIENCE_MS
 from odradek.log._directory.admission import GO, Use
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Drained, PlannedChange, PlannedChanges
+from odradek.network.protocol._replica_tags import Drained, DrainOutcome, PlannedChange, PlannedChanges
 from odradek.timer._call_task import CallTask
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import Watched
@@ -53,6 +53,8 @@ class Pause:
     clock: Clock
     wake: Callable[[Hashable], None]
     is_over: bool = False
+    can_wait: bool = True
+    """Whether all its orders can. Otherwise an election follows, also after writes have resumed."""
 
     def has_ended(self) -> bool:
         """This does not depend on a timer that may be late."""
@@ -69,6 +71,7 @@ class _Order:
     left: list[tuple[PlannedChange, Pause]]
     report: Callable[[Drained], None]
     began_ms: int
+    can_wait: bool
     appending: set[Hashable]
     """Of `Drains.admitted`, those that may have come before the pauses."""
     done: list[PlannedChange]
@@ -108,13 +111,18 @@ class Drains:
         with self._lock:
             for change in planned.changes:
                 if (partition := self._begin(change, event(change.leader_epoch))) is None:
+                    change.outcome = DrainOutcome.OUTDATED
                     done.append(change)
                 else:  # a pause that is under way is not made longer
                     pause = Pause(partition, controller_epoch, now_ms + length_ms, self._clock, wake)
-                    left.append((change, self.pauses.setdefault(partition, pause)))
+                    pause = self.pauses.setdefault(partition, pause)
+                    pause.can_wait &= planned.can_wait
+                    left.append((change, pause))
         self._call_in(now_ms + length_ms + 1 - self._clock.monotonic_ms(), self.review)
         if not is_successor:
-            order = _Order(controller_epoch, planned.number, left, report, now_ms, self.admitted.copy(), done)
+            order = _Order(
+                controller_epoch, planned.number, left, report, now_ms, planned.can_wait, self.admitted.copy(), done
+            )
             self._call_in(0, partial(self._look, order))
 
     def review(self, controller_epoch: int = 0) -> None:
@@ -139,7 +147,10 @@ class Drains:
         for pause in ended:
             pause.wake(pause)
         if not event.is_final:
-            _warn("the drain has ended without a handover, so writes resume", in_vain)
+            _warn(
+                "the drain has ended without a handover, so writes resume",
+                [each for each in in_vain if not each.can_wait],
+            )
 
     def _call_in(self, delay_ms: int, call: Callable[[], None]) -> None:
         """By the timer of elections, since the scheduler's threads may all wait for disks."""
@@ -158,18 +169,18 @@ class Drains:
         order.appending &= self.admitted
         if not order.appending and order.ends is None:
             order.ends = {pause: log.log_end_offset for _, pause in order.left if (log := pause.partition.log)}
-        left, order.left = order.left, []
+        left, order.left, behind = order.left, [], []
         for change, pause in left:
-            if pause.has_ended() or self._is_drained(order, pause, change, waited_ms):
-                order.done.append(change)
-            else:
+            if (outcome := self._outcome(order, pause, change, waited_ms)) is None:
                 order.left.append((change, pause))
+                continue
+            change.outcome, change.pause_ms = outcome, pause.until_ms - order.began_ms
+            order.done.append(change)
+            if outcome is DrainOutcome.BEHIND and not order.can_wait:
+                behind.append(pause)
         if waited_ms >= PATIENCE_MS:
             self.admitted -= order.appending  # they are stuck, and must not delay later drains too
-            behind, order.left = order.left, []
-            order.done += (change for change, _ in behind)
-            pauses = [pause for _, pause in behind]
-            _warn("the successor has not caught up in a drain, so records with acks=1 may be lost", pauses)
+        _warn("the successor has not caught up in a drain, so records with acks=1 may be lost", behind)
         if order.done and (not order.left or waited_ms >= _TOGETHER_MS):
             done, order.done = sorted(order.done, key=self._written_ms, reverse=True), []
             for changes in filter(None, (done[:_FIRST], done[_FIRST:])):
@@ -185,19 +196,22 @@ class Drains:
         is_written = log.log_end_offset > (partition.leader_epoch_start_offset or 0)
         return log.active_segment.max_timestamp.timestamp if is_written else -1
 
-    def _is_drained(self, order: _Order, pause: Pause, change: PlannedChange, waited_ms: int) -> bool:
-        if order.ends is None:
-            return False
-        partition, end = pause.partition, order.ends.get(pause, 0)
+    def _outcome(self, order: _Order, pause: Pause, change: PlannedChange, waited_ms: int) -> DrainOutcome | None:
+        """None while a longer wait may help. A pause that an earlier order has begun leaves less time."""
+        partition, is_late = pause.partition, order.began_ms + waited_ms >= pause.until_ms - DRAIN_MS + PATIENCE_MS
         log, follower, tp = partition.log, partition.remote_replicas.get(change.successor), partition.topic_partition
-        if log is None or follower is None:
-            return True
-        is_committed = log.high_watermark >= end
-        if follower.log_end_offset < end and not is_committed:
-            return False
-        writes = self._delayed.produce
+        if log is None or follower is None or partition.leader_epoch != change.leader_epoch:
+            return DrainOutcome.OUTDATED
+        if pause.has_ended():
+            return DrainOutcome.EXPIRED
+        end = None if order.ends is None else order.ends.get(pause, 0)
+        if end is None or max(follower.log_end_offset, log.high_watermark) < end:
+            return DrainOutcome.BEHIND if is_late else None
+        is_committed, writes = log.high_watermark >= end, self._delayed.produce
         writes.check_and_complete(tp)  # the thread that moved the high watermark may not have got to it
-        return is_committed or waited_ms >= _RESPONSES_MS or not Watched(writes)(tp)
+        if is_committed or not Watched(writes)(tp):
+            return DrainOutcome.DRAINED
+        return DrainOutcome.UNREPLICATED if is_late or (waited_ms >= _RESPONSES_MS and not order.can_wait) else None
 
 
 def _warn(text: str, pauses: list[Pause]) -> None:

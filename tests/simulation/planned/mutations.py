@@ -4,6 +4,7 @@ from odradek.broker.replication._leader import drains
 from odradek.broker.replication._replica import events, machine
 from odradek.broker.replication._replica.state import Role
 from odradek.controller import _drains
+from odradek.network.protocol._replica_tags import DrainOutcome
 from tests.simulation.invariants import Invariant
 from tests.simulation.planned.run import run
 from tests.simulation.planted import Mutations
@@ -17,12 +18,12 @@ mutation = MUTATIONS.add
 
 @mutation(Invariant.PLANNED_CHANGES)
 def no_leader_drains(patch):
-    patch.setattr(_drains.Drains, "begin", lambda *_: set())
+    patch.setattr(_drains.Drains, "_can_drain", lambda *_: False)
 
 
 @mutation(Invariant.PLANNED_CHANGES)
 def a_leader_does_not_wait_for_its_successor(patch):
-    patch.setattr(drains.Drains, "_is_drained", lambda *_: True)
+    patch.setattr(drains.Drains, "_outcome", lambda *_: DrainOutcome.DRAINED)
 
 
 @mutation(Invariant.IDEMPOTENCE)

@@ -13,6 +13,7 @@ from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.requests._produce import appending
 from odradek.broker.turns import produce
+from odradek.controller import _preferred
 from odradek.controller._drains import Drains
 from odradek.controller.channel_manager import BrokerChannel
 from odradek.controller.event_manager import ControllerState
@@ -33,6 +34,7 @@ from odradek.network.protocol.messages.create_topics import (
 )
 from tests.simulation.planned.run import CONFIG
 from tests.simulation.planned.site import PlannedSite
+from tests.simulation.planned.writers import Writer
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.scripted_site import TP
 from tests.simulation.real.test_holds import AT_ONCE_MS, Holding
@@ -131,6 +133,112 @@ def test_the_successor_gets_the_whole_log_and_later_writes_are_not_appended(site
     assert set(site.state.isr) == ({2, 3} if order in ("stop", "reassignment") else {1, 2, 3})
     site.pause(3_000)
     assert site.warnings == []
+
+
+def outcomes(site):
+    meters = site.active._core.drains._outcomes
+    return {outcome.name: meter.count for outcome, meter in meters.items() if meter.count}
+
+
+def rebalanced(site):
+    """Returns the leader after a check."""
+    rebalance(site)
+    site.pause(3_200)
+    return site.state.leader
+
+
+def test_a_rebalance_leaves_a_successor_that_is_behind_to_its_next_check_whatever_the_imbalance(site):
+    held = site.hold_back(2)
+    site.write(b"early")
+    rebalance(site)
+    site.until_draining()
+    late = site.answer(site.write(b"late"))
+    assert (late.codes, site.state.leader, outcomes(site)) == (set(), 1, {"BEHIND": 1})
+    held.clear()
+    object.__setattr__(site.active._config, "leader_imbalance_per_broker_percentage", 100)
+    assert (rebalanced(site), site.served()) == (2, [b"early", b"late"])
+    assert (outcomes(site), site.warnings) == ({"BEHIND": 1, "DRAINED": 1}, [])
+    site.prefer(3)
+    assert rebalanced(site) == 2
+
+
+def test_a_rebalance_warns_when_it_has_waited_for_several_checks(site):
+    site.hold_back(2)
+    site.write(b"early")
+    for count in (0, 0, 1):
+        assert rebalanced(site) == 1
+        assert site.caplog.text.count("were not drained in several checks") == count
+
+
+@pytest.mark.parametrize("frozen", [1, 2])
+def test_a_rebalance_pauses_nothing_beside_a_frozen_broker(site, frozen):
+    process = site.cluster.brokers[frozen].process
+    site.cluster.runtime.pause(process)
+    rebalance(site)
+    assert not site.cluster.runtime.poll(lambda: site.drain_of(1) is not Drain.NONE, 2_000)
+    site.cluster.runtime.resume(process)
+    assert not site.cluster.runtime.poll(lambda: site.drain_of(1) is not Drain.NONE, 500)
+    assert (site.state.leader, outcomes(site), rebalanced(site)) == (1, {"UNANSWERED": 1}, 2)
+
+
+def test_a_rebalance_waits_for_writes_that_another_follower_has_yet_to_copy(site):
+    held = site.hold_back(3)
+    waiting = site.write(b"waiting", acks=-1)
+    assert (rebalanced(site), outcomes(site)) == (1, {"UNREPLICATED": 1})
+    held.clear()
+    assert (site.answer(waiting).codes, rebalanced(site)) == (set(), 2)
+
+
+def test_a_rebalance_does_not_act_on_a_report_that_comes_after_the_pause(site):
+    site.delay(Drains, "take_report", 1_100)
+    rebalance(site)
+    site.until_draining()
+    assert (site.answer(site.write(b"late")).codes, outcomes(site)) == (set(), {})
+    site.pause(1_000)
+    assert (site.state.leader, outcomes(site)) == (1, {"EXPIRED": 1})
+
+
+def test_a_rebalance_does_not_act_in_the_last_moments_of_an_earlier_pause(site):
+    held = site.hold_back(2)
+    site.write(b"early")
+    rebalance(site)
+    site.until_draining()
+    site.wait(lambda: outcomes(site))
+    held.clear()
+    site.pause(100)
+    assert (rebalanced(site), outcomes(site)) == (1, {"BEHIND": 1, "EXPIRED": 1})
+
+
+def test_a_rebalance_elects_without_a_drain_under_a_leader_of_an_earlier_release(site):
+    site.patch(leader_and_isr, "carried", lambda *_: None)
+    assert (rebalanced(site), outcomes(site)) == (2, {"UNKNOWN": 1})
+
+
+def test_one_check_hands_everything_over_in_portions_while_producers_write(site):
+    site.patch(_preferred, "_PORTION", 2)
+    other = CreatableTopic(name="other", num_partitions=-1, replication_factor=-1)
+    other.assignments = [CreatableReplicaAssignment(partition_index=each, broker_ids=[2, 1]) for each in range(6)]
+    site.ask(4, CreateTopicsRequest(topics=[other], timeout_ms=3_000), 4)
+    site.stop(2)
+    site.rest()
+    writer, paused = Writer(site.cluster, 1), []
+    writer.start()
+    site.cluster.runtime.watchers.append(
+        lambda it=site.cluster.brokers[1].server: paused.append(len(it.replica_manager.drains.pauses))
+    )
+    assert (rebalanced(site), outcomes(site), max(paused) <= 4) == (
+        2,
+        {"DRAINED": 6 + 7},
+        True,
+    )  # the stop has drained six
+    assert set(writer.acknowledged) <= set(site.served())
+
+
+def test_the_last_of_brokers_that_stop_in_turn_makes_one_attempt(site):
+    site.stop(2, 3)
+    site.cluster.brokers[1].stop()
+    site.pause(400)
+    assert (site.cluster.brokers[1].up, "unclean shutdown" in site.caplog.text) == (False, False)
 
 
 def move_by_znode(site, replicas):
