@@ -78,6 +78,7 @@ class Shutdown(Plan):
                 )
         if broker not in context.brokers:
             raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, f"Broker id {broker} does not exist.")
+        context.absences.expect()
         context.shutting_down.add(broker)
         context.shutting_down.update(
             each.id for each in context.brokers.values() if self._together.get(each.id) == each.epoch

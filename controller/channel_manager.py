@@ -28,7 +28,8 @@ logger = logging.getLogger("controller.channel_manager")
 
 RETRY_BACKOFF_MS = 100
 _LISTEN_GRACE_NS = 5_000_000_000
-"""A starting broker registers before it listens, so a refused connection is no reason to warn for this long."""
+"""A broker is registered before it listens and after it has stopped to. So a connection that is refused or closed is no
+reason to warn for this long."""
 
 
 class BrokerConnection(Protocol):
@@ -107,8 +108,8 @@ class BrokerChannel:
             response = self._connected().call(request, version)
         except (OSError, ProtocolError) as error:
             self._disconnect()
-            is_refused = isinstance(error.__cause__ or error, ConnectionRefusedError)
-            is_early = is_refused and self._clock.monotonic_ns() - queued_ns < _LISTEN_GRACE_NS
+            is_absent = isinstance(error.__cause__ or error, ConnectionError)
+            is_early = is_absent and self._clock.monotonic_ns() - queued_ns < _LISTEN_GRACE_NS
             if not self._closed and not is_early and self._failures.is_new(self.broker.id, of_error(error)):
                 logger.warning(
                     "Controller's connection to broker %d failed, retrying the request: %s", self.broker.id, error

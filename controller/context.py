@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 
+from odradek.controller._absences import Absences
 from odradek.controller._ballots import Ballots, Timing
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.zk.payloads import BrokerInfo, PartitionState, ReplicaAssignment
@@ -47,6 +48,7 @@ class ControllerContext:
         self.topics_ineligible: set[str] = set()
         self.unvoided: set[TopicPartition] = set()  # states from a backup that could not be written yet
         self.ballots = Ballots(self, self._timing)
+        self.absences = Absences(self._timing, lambda partition: partition in self.without_leader)
         # Indexes over the above.
         self.by_broker: defaultdict[int, set[TopicPartition]] = defaultdict(set)
         self.by_leader: defaultdict[int, set[TopicPartition]] = defaultdict(set)

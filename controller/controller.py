@@ -229,6 +229,7 @@ class Controller(ControllerRequests):
     def _failover(self) -> None:
         """Take over: handlers first, then reads, so that no change in between is missed."""
         zk, context, core = self._zk, self.context, self._core
+        context.absences.expect()
         self._features.setup()
         for children in self._child_handlers:
             zk.session.register_child_handler(children)

@@ -57,7 +57,7 @@ def _write(
     """Those that are not as they were read, read again; it may be that only the answer to our own write was lost."""
     if not changes:
         return {}
-    logger.warning(
+    logger.info(
         "Updating the state of %d partitions whose in-sync replicas re-registered while there was no controller",
         len(changes),
     )

@@ -304,9 +304,8 @@ class PartitionStateMachine:
             states = {**known, **self._current_states(unknown, results)} if unknown else known
             remaining = yield from self._elect_once(states, known, rule, results)
             known = {}
-        failed = {str(item): str(results[item]) for item in partitions if isinstance(results.get(item), Exception)}
-        if failed:
-            logger.warning("No leader was elected for: %s", failed)
+        failed = {item: str(results[item]) for item in partitions if isinstance(results.get(item), Exception)}
+        self._context.absences.report(failed)
 
     def _elect_once(
         self,
@@ -355,6 +354,7 @@ class PartitionStateMachine:
         if election.unclean:
             logger.warning("Unclean election of %d for %s: records may be lost", state.leader, partition)
             self._on_unclean_election(partition)
+        context.absences.note_leader(partition)
         context.set_leadership(partition, state)
         self._batch.add_leader_and_isr(
             election.recipients, partition, state, context.assignment(partition), is_new=False

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Generic, Protocol, TypeVar
 
 from odradek.broker.groups.epoch_group import Done, EpochGroup, PendingWrite
-from odradek.broker.groups.records.writer import Entry, GroupWriter
+from odradek.broker.groups.records.writer import Entry, GroupWriter, _level_of
 from odradek.network.protocol.errors import ErrorCode
 
 logger = logging.getLogger("broker.groups.consumer.update")
@@ -84,8 +84,12 @@ class GroupUpdate(ABC, Generic[E]):
                     self._on_stored()
                 else:
                     group.is_unsettled |= not is_appending
-                    logger.warning(
-                        "could not store %d records of group %s: %s", len(entries), group.group_id, error.name
+                    logger.log(
+                        _level_of(error),
+                        "could not store %d records of group %s: %s",
+                        len(entries),
+                        group.group_id,
+                        error.name,
                     )
                 if group.pending is pending:
                     group.pending = None

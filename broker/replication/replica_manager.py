@@ -13,6 +13,7 @@ from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._availability import is_free, when_free
 from odradek.broker.replication._health.doubts import Doubts
 from odradek.broker.replication._health.full_disks import FullDisks
+from odradek.broker.replication._health.missed_news import MissedNews
 from odradek.broker.replication._health.partition_metrics import COUNTS, PartitionMetrics, counts
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._health.stalls import hosted_in
@@ -126,6 +127,7 @@ class ReplicaManager:
         self._action_queue = action_queue
         self.appender = LeaderAppender(partitions, delayed, replica_metrics, self._action_queue)
         self.drains = Drains(partitions, delayed, clock)
+        self._missed_news = MissedNews(partitions, clock)
         self._checkpointing = False
         self._checkpoints_due: set[str] = set()  # lock-free: single operations, and a checkpoint may be repeated
         self.reporter: Reporter | None = None
@@ -195,6 +197,7 @@ class ReplicaManager:
             _check_front(partition)
             partition.recheck_high_watermark()
         self._share_starts(self.partitions.leaders())
+        self._missed_news.look(self.fetchers._failed)
 
     def _share_starts(self, partitions: Iterable[Partition]) -> None:
         if self.missed_starts is not None:

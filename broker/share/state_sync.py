@@ -21,6 +21,8 @@ from odradek.timer.scheduler import Scheduler
 logger = logging.getLogger("broker.share.state_sync")
 
 RETRY_MS = 500
+_LASTING_FAILURES = 3
+"""Fewer in a row are normal while the coordinator moves."""
 
 _FATAL = {
     ErrorCode.FENCED_LEADER_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -62,7 +64,8 @@ class StateSync:
         self._state_epoch = self._stored_start = UNINITIALIZED
         self._reads_wanted = self._reads_done = 0
         self._waiting: deque[tuple[int, Done]] = deque()
-        self._is_busy = self._is_running = self._is_scheduled = self._is_failing = False
+        self._is_busy = self._is_running = self._is_scheduled = False
+        self._failures = 0
 
     @property
     def is_current(self) -> bool:
@@ -154,7 +157,7 @@ class StateSync:
                 if is_replaced:
                     self.stored, dropped, self._waiting = before, list(self._waiting), deque()
                 self._state_epoch, self._stored_start = result.state_epoch, result.start_offset
-                self._reads_done, self._is_busy, self._is_failing = number, False, False
+                self._reads_done, self._is_busy, self._failures = number, False, 0
         except Exception as error:  # of the log, while it looks for the start offset
             self._on_failure(ApiError(error_of(error)[0], str(error)))
             return
@@ -168,7 +171,7 @@ class StateSync:
             return
         with self._lock:
             self.stored, self._stored_start = change, start_offset
-            self._is_busy = self._is_failing = False
+            self._is_busy, self._failures = False, 0
         self._finish(None)
 
     def _on_failure(self, error: ApiError) -> None:
@@ -178,9 +181,10 @@ class StateSync:
             logger.log(level, "unloading share partition %s: %s", self._owner, error)
             self.stop(ApiError(_FATAL[error.code], str(error)))
             return
-        if not self._is_failing and error.code is not ErrorCode.OFFSET_NOT_AVAILABLE:  # a search is under way
-            self._is_failing = True
-            logger.warning("cannot load or store the state of share partition %s; retrying: %s", self._owner, error)
+        if error.code is not ErrorCode.OFFSET_NOT_AVAILABLE:  # a search is under way
+            self._failures += 1
+            if self._failures == _LASTING_FAILURES:
+                logger.warning("cannot load or store the state of share partition %s; retrying: %s", self._owner, error)
         self._scheduler.schedule_once("share-state-retry", self._retry, RETRY_MS)
         self._finish(ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, str(error)))
 

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._lasting import Lasting
 from odradek.timer.clock import Clock
-from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.transactions.producer_ids")
@@ -48,7 +48,7 @@ class ProducerIdManager:
         self._next_block: ProducerIdBlock | None = None
         self._next = 0
         self._requested = False
-        self._failures = News(clock)
+        self._failures = Lasting(clock)
         self.on_supplied: Callable[[], None] = lambda: None
 
     def is_supplied(self) -> bool:

@@ -81,9 +81,8 @@ class LogOffsets(LogDurability):
     def _set_high_watermark(self, mark: LogOffsetMetadata) -> None:
         offset = mark.message_offset
         if offset < self._high_watermark.message_offset:
-            logger.warning(
-                "%s: high watermark decreased from %d to %d", self.topic_partition, self.high_watermark, offset
-            )
+            # A new leader may begin with a lower one. Whoever cuts committed records off warns by itself.
+            logger.info("%s: high watermark decreased from %d to %d", self.topic_partition, self.high_watermark, offset)
         self._high_watermark = mark
         if self._first_unstable is not None or self.producers.has_unstable:
             self.producers.on_high_watermark_updated(offset)

@@ -89,8 +89,8 @@ class Upkeep:
 
 
 def _report(group: ShareGroup, action: str, outcome: Outcome, delay_ms: int) -> None:
-    """Only the first of a series of rounds warns."""
+    """A first round fails while a coordinator moves, so only the second of a series warns."""
     error = first_error(outcome)
     if error is not None and not group.is_dead:
-        level = logging.DEBUG if delay_ms else logging.WARNING
+        level = logging.WARNING if delay_ms == FIRST_BACKOFF_MS else logging.DEBUG
         logger.log(level, "group %s: could not %s share partitions, retrying: %s", group.group_id, action, error)

@@ -242,6 +242,6 @@ EFFECTS = {
     IsrEffect.NOTHING: _ignore,
     IsrEffect.COMMIT: _commit,
     IsrEffect.REVERT: _failed(logging.INFO, "the ISR is unchanged"),
-    IsrEffect.KEEP: _failed(logging.WARNING, "waiting for the controller"),
-    IsrEffect.ASK_AGAIN: _failed(logging.WARNING, "trying again"),
+    IsrEffect.KEEP: _failed(logging.INFO, "waiting for the controller"),
+    IsrEffect.ASK_AGAIN: _failed(logging.INFO, "trying again"),
 }

@@ -148,12 +148,15 @@ class Followed:
 
     def mark_failed(self, tp: TopicPartition) -> None:
         logger.warning("%s: fetching is suspended until the controller sends a newer leader epoch", tp)
+        self._suspend(tp)
+
+    def _suspend(self, tp: TopicPartition) -> None:
         self._on_failed(tp)  # first, since a change of role that finds the partition gone does not wait for the lock
         self.remove((tp,))
 
     def on_fenced(self, tp: TopicPartition, epoch: int) -> None:
         logger.info("%s: epoch %d is fenced; waiting for the controller", tp, epoch)
-        self.mark_failed(tp)
+        self._suspend(tp)
 
     def log_failure(self, what: str, error: BaseException) -> None:
         if not self._worker.is_stopping and self.failures.is_new(what, of_error(error)):

@@ -19,6 +19,7 @@ from odradek.broker.share.state import wire
 from odradek.broker.share.state.cluster import Cluster
 from odradek.broker.share.state.keys import state_partition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._lasting import Lasting
 from odradek.timer.clock import Clock
 from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
@@ -66,6 +67,7 @@ class RoutingPersister:
         self._topic_lookup = threading.Lock()
         """Held from when a lookup of the state topic is scheduled until it ends."""
         self._failures = News(clock)
+        self._unreachable = Lasting(clock)
 
     def initialize(self, key: ShareKey, state_epoch: int, start_offset: int, on_done: Done) -> None:
         self._attempt(_Operation(wire.INITIALIZE, key, (state_epoch, start_offset), on_done))
@@ -126,10 +128,11 @@ class RoutingPersister:
             if failure is None:  # after a failure the rest is routed again, rather than waiting for the same broker
                 try:
                     outcomes = self._exchange(broker_id, batch)
+                    self._unreachable.is_over(broker_id)
                 except Exception as error:
                     message = f"The request to the share coordinator on broker {broker_id} failed: {error}"
                     failure = ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, message)
-                    if self._failures.is_new(broker_id):
+                    if self._unreachable.is_new(broker_id):
                         logger.warning("%s", message, exc_info=not isinstance(error, OSError))
             for operation in batch:
                 if operation.key in outcomes:

@@ -19,9 +19,10 @@ def channel_that_fails(error, clock):
     return channel
 
 
-def test_a_broker_has_time_to_listen_after_it_has_registered(caplog):
+@pytest.mark.parametrize("error", [ConnectionRefusedError("refused"), ConnectionResetError("closed by the peer")])
+def test_a_broker_has_time_to_listen_or_to_leave(caplog, error):
     clock = ManualClock()
-    channel = channel_that_fails(ConnectionRefusedError("refused"), clock)
+    channel = channel_that_fails(error, clock)
     for elapsed_ms, warnings in ((0, 0), (4_999, 0), (1, 1), (100, 1)):
         clock.advance(elapsed_ms)
         channel.step()

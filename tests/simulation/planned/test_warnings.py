@@ -1,0 +1,41 @@
+"""What is normal for a moment is not warned of, unless it lasts. Broker 1 leads, and broker 4 is the controller."""
+
+from odradek.timer._lasting import PATIENCE_MS, Lasting
+from odradek.timer.clock import ManualClock
+from tests.simulation.planned.test_drains import site as site
+
+
+def test_a_fenced_follower_warns_once_if_the_controller_does_not_tell_it(site):
+    site.cluster.cut("broker-4", "broker-3")
+    site.stop(2)
+    site.pause(2_000)
+    assert "suspended" not in site.caplog.text
+    assert "waited over" not in site.caplog.text
+    site.pause(45_000)
+    assert site.caplog.text.count("1 partitions have waited over 10 s for the controller") == 1
+
+
+def test_a_partition_whose_brokers_were_stopped_is_warned_of_when_they_stay_away(site):
+    site.stop(2, 3, 1)
+    site.pause(20_000)
+    assert (site.state.leader, "No leader was elected" in site.caplog.text) == (-1, False)
+    site.pause(11_000)
+    assert site.caplog.text.count("No leader was elected") == 1
+
+
+def test_it_is_not_warned_of_when_they_return(site):
+    site.stop(2, 3, 1)
+    site.start(2, 3, 1)
+    site.pause(31_000)
+    assert "No leader was elected" not in site.caplog.text
+
+
+def test_a_failure_is_news_when_it_has_lasted_without_a_success():
+    clock = ManualClock()
+    failures, told = Lasting(clock), []
+    for has_succeeded in (False, True, False, False):
+        if has_succeeded:
+            failures.is_over("subject")
+        told.append(failures.is_new("subject"))
+        clock.advance(PATIENCE_MS)
+    assert told == [False, False, True, False]
