@@ -322,4 +322,4 @@ def _outcome(change: PlannedChange, waited_ms: int) -> DrainOutcome:
     """A report may have been under way or queued for long, and a second plan finds a pause that is partly over."""
     if change.outcome == DrainOutcome.DRAINED and waited_ms + _ELECTION_MS > change.pause_ms:
         return DrainOutcome.EXPIRED
-    return DrainOutcome(change.outcome) if change.outcome in iter(DrainOutcome) else DrainOutcome.UNKNOWN
+    return next((each for each in DrainOutcome if each == change.outcome), DrainOutcome.UNKNOWN)

@@ -40,7 +40,7 @@ class Reply(Generic[T]):
     def send_unless(self, is_postponed: Callable[[], object]) -> None:
         """`is_postponed` may take the reply over. Its errors are those of the request."""
         first: Reply[Any] = self
-        replace(first, work=is_postponed, answer=lambda is_taken: is_taken or self.send()).send()
+        replace(first, work=is_postponed, answer=lambda is_taken: None if is_taken else self.send()).send()
 
     def abandon(self) -> None:
         """The controller has lost its term."""

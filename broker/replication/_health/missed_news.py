@@ -7,9 +7,9 @@ That is over within moments, so only a wait that lasts is worth a warning.
 from __future__ import annotations
 
 import logging
-from collections.abc import Container
 from typing import Final
 
+from odradek.broker.replication.follower.fetcher import FailedPartitions
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
@@ -29,7 +29,7 @@ class MissedNews:
         self._since_ms: dict[tuple[TopicPartition, int, int], int | None] = {}
         """By partition, leader epoch and partition epoch. None once the wait has been reported."""
 
-    def look(self, suspended: Container[TopicPartition]) -> None:
+    def look(self, suspended: FailedPartitions) -> None:
         """`suspended` has the partitions that no fetcher copies."""
         now_ms, earlier, self._since_ms = self._clock.monotonic_ms(), self._since_ms, {}
         lasting = []
