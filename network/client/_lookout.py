@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Collection
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from odradek.network.client._any_broker import AnyBroker
@@ -15,41 +16,43 @@ from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetada
 from odradek.network.client.connection_pool import ConnectionPool, UnsupportedVersion
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.timer._aside import run_aside
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
 
-_FRESH_MS: Final = 400
-"""For this long, one response serves all who ask."""
+_INTERVAL_MS: Final = 500
+_VALID_MS: Final = 1_000
 _LOOKUP_MS: Final = 2_000
 
 
 class Lookout:
-    """It is thread-safe, and works on its callers' threads. One of them asks at a time, and the others do not wait."""
+    """It is thread-safe. One lookup runs at a time, on its own thread, since the other broker may be silent too."""
 
     def __init__(self, pool: ConnectionPool, brokers: AnyBroker, clock: Clock) -> None:
         self._pool = pool
         self._brokers = brokers
         self._clock = clock
         self._asking = threading.Lock()
-        self._last: tuple[int, Collection[int] | None] = -_FRESH_MS, None
+        self._last: tuple[int, Collection[int] | None] = -_VALID_MS, None
         """When the last lookup ended, and the members that it found. Lock-free: it is replaced as a whole."""
 
-    def has_left(self, silent: BrokerAddress, left_ms: int = _LOOKUP_MS) -> bool:
-        """False if nobody can tell within `left_ms`, and for a bootstrap address."""
+    def has_left(self, silent: BrokerAddress) -> bool:
+        """It does not wait, so ask again while the silence lasts. It is never true of a bootstrap address."""
         if silent.id < 0:
             return False
-        if not self._is_fresh() and self._asking.acquire(blocking=False):
-            try:
-                members = self._look_up(silent, self._clock.monotonic_ms() + min(left_ms, _LOOKUP_MS))
-                self._last = self._clock.monotonic_ms(), members
-            finally:
-                self._asking.release()
-        _, members = self._last
-        return self._is_fresh() and members is not None and silent.id not in members
+        ended_ms, members = self._last
+        age_ms = self._clock.monotonic_ms() - ended_ms
+        if age_ms >= _INTERVAL_MS and self._asking.acquire(blocking=False):
+            run_aside("lookout", partial(self._ask, silent))
+        return age_ms < _VALID_MS and members is not None and silent.id not in members
 
-    def _is_fresh(self) -> bool:
-        return self._clock.monotonic_ms() - self._last[0] < _FRESH_MS
+    def _ask(self, silent: BrokerAddress) -> None:
+        try:
+            members = self._look_up(silent, self._clock.monotonic_ms() + _LOOKUP_MS)
+            self._last = self._clock.monotonic_ms(), members
+        finally:
+            self._asking.release()
 
     def _look_up(self, silent: BrokerAddress, deadline_ms: int) -> Collection[int] | None:
         try:

@@ -172,7 +172,7 @@ class ClusterClient:
             max_idle_ms=max_idle_ms,
             waits=self.waits,
             on_lost_response=on_lost_response,
-            _has_left=lambda broker, left_ms: self.lookout.has_left(broker, left_ms),
+            _has_left=lambda broker: self.lookout.has_left(broker),
         )
         self._any = AnyBroker(addresses, self._pool, clock, self.waits)
         self.lookout: Lookout = Lookout(self._pool, self._any, clock)

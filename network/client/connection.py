@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 MAX_RESPONSE_BYTES = 256 << 20
 _MAX_CORRELATION_ID = 2147483647
 _IOV_MAX = 64
-_SILENCE_MS, _ASK_AGAIN_MS = 1_000, 500
+_SILENCE_MS, _ASK_AGAIN_MS = 1_000, 100
 """After how long without progress `_has_left` is first asked, and then how often."""
 
 _OnSocket = Callable[[socket.socket], None]
@@ -79,10 +79,10 @@ class Connection:
         wrap: SocketWrapper | None = None,
         receive_buffer_bytes: int = -1,
         rotation: int = 0,
-        _has_left: Callable[[int], bool] | None = None,
+        _has_left: Callable[[], bool] | None = None,
     ) -> None:
         self._has_left = _has_left
-        """It gets the time that a silent call has left. If the broker has left its cluster, the call fails."""
+        """A silent call fails when this says that the broker has left its cluster. It must not block."""
         self.host = host
         self.port = port
         self.client_id = client_id
@@ -131,9 +131,9 @@ class Connection:
             with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:
                 selector.register(sock, event)
                 while (left_ms := deadline_ms - self._clock.monotonic_ms()) > 0:
-                    if self._has_left(left_ms):
+                    if self._has_left():
                         raise ConnectionAbortedError("the broker has left the cluster")
-                    if selector.select(min(deadline_ms - self._clock.monotonic_ms(), _ASK_AGAIN_MS) / 1000):
+                    if selector.select(min(left_ms, _ASK_AGAIN_MS) / 1000):
                         return
         raise TimeoutError("timed out")
 

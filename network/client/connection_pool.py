@@ -76,7 +76,7 @@ class ConnectionPool:
         max_idle_ms: int = -1,
         waits: LongWaits | None = None,
         on_lost_response: Callable[[Request], None] | None = None,
-        _has_left: Callable[[BrokerAddress, int], bool] = lambda broker, left_ms: False,
+        _has_left: Callable[[BrokerAddress], bool] = lambda broker: False,
     ) -> None:
         self._has_left = _has_left
         self._on_lost_response = on_lost_response
@@ -239,8 +239,8 @@ class ConnectionPool:
             timeout = min(self._connect_timeout.after(history.failures), self._left(deadline_ms))
             rotation = history.rotation
 
-        def has_left(left_ms: int) -> bool:
-            return self._has_left(BrokerAddress(history.broker_id, broker.host, broker.port), left_ms)
+        def has_left() -> bool:
+            return self._has_left(BrokerAddress(history.broker_id, broker.host, broker.port))
 
         connection = self._open_connection(
             broker.host, broker.port, connect_timeout_ms=timeout, rotation=rotation, _has_left=has_left

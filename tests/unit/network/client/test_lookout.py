@@ -1,12 +1,14 @@
 """A call to a silent broker ends when the others no longer list that broker, and not before."""
 
 import socket
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
 
+from odradek.network.client._lookout import Lookout
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from tests.support.platforms import linux_only
@@ -56,6 +58,15 @@ def test_a_slow_broker_keeps_its_connection(cluster):
     assert cluster.asked("ListGroups") == [1]
 
 
+def test_a_lookup_that_hangs_does_not_keep_the_call_from_its_response(cluster, monkeypatch):
+    released = threading.Event()
+    monkeypatch.setattr(Lookout, "_look_up", lambda *_: released.wait(120) and None)
+    cluster.ListGroups = lambda *given, answer=cluster.ListGroups: time.sleep(1.2) or answer(*given)
+    with cluster.client(request_timeout_ms=HOUR_MS) as client:
+        assert client.call_broker(1, ListGroupsRequest()).error_code == 0
+    released.set()
+
+
 @pytest.fixture
 def unanswered():
     """A listener whose queue is full, so that the system drops further attempts to connect. Yields it."""
@@ -67,14 +78,14 @@ def unanswered():
 @linux_only("a full queue drops the attempt only there")
 def test_connecting_to_a_broker_that_has_left_ends(unanswered, servers):
     with pytest.raises(ConnectionFailed, match="has left the cluster"):
-        Connection(*unanswered.getsockname(), "test", servers.clock, HOUR_MS, _has_left=lambda _: True)
+        Connection(*unanswered.getsockname(), "test", servers.clock, HOUR_MS, _has_left=lambda: True)
 
 
 @linux_only("a full queue drops the attempt only there")
 def test_connecting_may_take_longer_than_the_silence(unanswered, servers):
     made_room = []
 
-    def has_left(_):
+    def has_left():
         made_room[:] = made_room or [unanswered.accept()[0].close()]
         return False
 
@@ -86,7 +97,7 @@ def test_a_request_that_its_broker_reads_late_arrives_whole(servers):
     request, asked = produce(), []
     request.topic_data[0].partition_data[0].records = bytes(range(256)) * (1 << 17)
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
-        connection = Connection(*listener.getsockname(), "t", servers.clock, _has_left=lambda _: asked.append(1))
+        connection = Connection(*listener.getsockname(), "t", servers.clock, _has_left=lambda: asked.append(1))
         with connection, listener.accept()[0] as peer, peer.makefile("rb") as stream:
             sending = pool.submit(connection.send_request, request, 9)
             eventually(lambda: asked)
