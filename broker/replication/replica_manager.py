@@ -209,7 +209,8 @@ class ReplicaManager:
         for tp in described:
             partition, known = self.partitions.get(tp), self.metadata_cache.partition_state(*tp)
             if partition is not None and known is not None:
-                partition.replica.take(events.IsrChanged(known.leader_epoch, self.broker_id in known.isr))
+                is_in_isr, is_assigned = self.broker_id in known.isr, self.broker_id in known.replicas
+                partition.replica.take(events.IsrChanged(known.leader_epoch, is_in_isr, is_assigned))
                 has_recovered |= self.doubts.is_stored_loss_over(tp)
         if has_recovered:  # or a kill would bring the loss back
             self._checkpoint_soon()

@@ -1,7 +1,8 @@
 """Whether this broker may have been replaced as a leader without hearing of it.
 
 Two things show that it has not: an in-sync follower on another machine fetches, or ZooKeeper's quorum confirms the
-session in which the broker got its roles. ZooKeeper is asked only while those followers are silent.
+session. ZooKeeper is asked only while those followers are silent. Once a session has expired, neither counts until the
+controller has sent new roles: a follower may not have heard of the election yet.
 
 | state         | condition                                                    | writes to replicated partitions |
 |---------------|--------------------------------------------------------------|---------------------------------|
@@ -134,7 +135,7 @@ class Isolation:
     def note_expiry(self, broker_epoch: int) -> None:
         """The session has ended. Call it before the next one begins."""
         with self._lock:
-            self._expired_epoch, self._confirmed_ns = broker_epoch, NEVER_NS
+            self._expired_epoch = broker_epoch
         self.review()
 
     def note_fetch(self, fetch: Request, replica_id: int, max_wait_ms: int) -> None:
@@ -145,8 +146,7 @@ class Isolation:
 
     def _note_confirmation(self, sent_ns: int) -> None:
         with self._lock:
-            if self._expired_epoch is None:
-                self._confirmed_ns = max(self._confirmed_ns, sent_ns)
+            self._confirmed_ns = max(self._confirmed_ns, sent_ns)
         self.review()
 
     def _tick_later(self) -> None:
@@ -196,7 +196,9 @@ class Isolation:
         with self._lock:
             now_ns, before = self._around.clock.monotonic_ns(), self._state
             sign_ns = self._last_sign_ns(now_ns)
-            until_ns = NEVER_NS if sign_ns is None else max(sign_ns, self._confirmed_ns) + LEASE_MS * _MS
+            until_ns = NEVER_NS
+            if sign_ns is not None and self._expired_epoch is None:
+                until_ns = max(sign_ns, self._confirmed_ns) + LEASE_MS * _MS
             if sign_ns is None:
                 state = State.ALONE
             elif now_ns < until_ns:
@@ -237,14 +239,11 @@ class Isolation:
     def _followers_of(self, partition: Partition) -> set[int]:
         """The in-sync followers on other machines, whose fetches show that this broker still leads the partition.
 
-        One that was reassigned while this broker was away has none, since no controller will end its role here. If the
-        metadata have announced a role that has yet to arrive, no follower proves anything.
+        If the metadata have announced a role that has yet to arrive, no follower proves anything.
         """
-        if not (followers := set(partition.isr_state.isr) - self._machine) or not partition.is_leader:
+        if not (followers := set(partition.isr_state.isr) - self._machine) or not partition.replica.takes_writes:
             return set()
-        metadata = self._around.metadata
-        known = metadata.partition_state(*partition.topic_partition)
-        if known is None or metadata.broker_id not in known.replicas:
+        if (known := self._around.metadata.partition_state(*partition.topic_partition)) is None:
             return set()
         return {_NOBODY} if known.leader_epoch > partition.leader_epoch else followers
 

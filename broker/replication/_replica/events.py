@@ -78,6 +78,7 @@ class IsrChanged(NamedTuple):
 
     leader_epoch: int
     is_in_isr: bool
+    is_assigned: bool = True
 
 
 class IsrCommitted(NamedTuple):

@@ -49,6 +49,8 @@ def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
 
 def _isr_changed(state: ReplicaState, change: events.IsrChanged) -> ReplicaState:
     if change.leader_epoch > state.told_epoch:  # the end of a reassignment sends its old leader no LeaderAndIsr
+        if state.role is Role.LEADER and not change.is_assigned:  # one that was away gets no StopReplica either
+            return state._replace(drain=Drain.HANDED_OVER)
         return _hear_of(state, change.leader_epoch)
     if change.leader_epoch < state.told_epoch or change.is_in_isr == state.is_in_isr:
         return state

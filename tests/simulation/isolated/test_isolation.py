@@ -234,7 +234,17 @@ def test_a_new_session_does_not_end_the_isolation_before_the_roles_have_come(sta
     assert site.write(b"late").codes == MOVED
 
 
-def test_a_broker_whose_partitions_have_moved_away_meanwhile_does_not_stay_isolated(start):
+def test_a_follower_that_has_not_heard_of_the_election_does_not_confirm_an_expired_leader(start):
+    site = start()
+    site.cluster.cut("broker-4", "broker-3")
+    site.replace_frozen()
+    site.cluster.cut("broker-4", "broker-1")
+    site.cluster.runtime.resume(site.cluster.brokers[1].process)
+    site.pause(600)
+    assert (site.write(b"late", wait_ms=800).codes, site.log(1).log_end_offset) == (None, 1)
+
+
+def test_a_broker_whose_partition_has_moved_away_meanwhile_refuses_writes_and_is_not_isolated(start):
     site = start()
     site.isolate()
     site.wait(lambda: site.state.leader != 1)
@@ -244,7 +254,7 @@ def test_a_broker_whose_partitions_have_moved_away_meanwhile_does_not_stay_isola
     site.wait(lambda: not site.is_isolated(1))
     probes = site.probes
     site.pause(2_000)
-    assert site.probes == probes
+    assert (site.probes, site.write(b"late").codes) == (probes, MOVED)
 
 
 def test_a_role_that_was_queued_in_a_frozen_broker_takes_no_write(start):
