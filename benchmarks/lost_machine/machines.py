@@ -88,7 +88,8 @@ class Machines:
         settings = _installed("server.properties", r"zookeeper\.\w+\.timeout\.ms|min\.insync\.replicas|offsets\.[\w.]+")
         if self.ca:
             settings |= _installed(
-                "server.properties", r"ssl\.\w+\.type|zookeeper\.(?:ssl\.client\.enable|clientCnxn\w+)"
+                "server.properties",
+                r"ssl\.\w+\.type|zookeeper\.(?:ssl\.client\.enable|ssl\.enabled\.protocols|clientCnxn\w+)",
             )
             settings |= {"inter.broker.listener.name": "SSL"}
             for prefix in ("ssl", "zookeeper.ssl"):
@@ -103,6 +104,8 @@ class Machines:
             wait(partial(self._has_joined, count * processes), LIMIT_S, "a broker", 200)
 
     def _has_joined(self, count: int) -> bool:
+        if ended := [each for each in self.cluster.brokers if each.process and not each.process.is_running]:
+            raise RuntimeError(f"a broker has ended:\n{ended[0].log_tail()}")
         with suppress(OSError):
             return len(self.client.metadata([], 2_000).brokers) == count
         return False
