@@ -29,6 +29,8 @@ __all__ = ["Cluster", "ClusterError", "Fault", "Record", "SchemaRegistry"]
 
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+_ON_TEMPORARY_DATA: Mapping[str, object] = {"odradek.default.retention.enable": False}
+"""Tests often write records with fixed timestamps, which are soon older than the default retention time."""
 _FAULT_TYPES = {
     "delay": "a number of seconds",
     **dict.fromkeys(("times", "after", "partition", "broker"), "an integer"),
@@ -63,7 +65,8 @@ class Cluster:
         `odradek.errors.ClusterConfigWarning`.
 
         ``zookeeper``: "embedded", "java" (needs Java and ZooKeeper's jars) or ``host:port``. ``data_dir``: a directory
-        for persistent data. ``port``: the first of consecutive broker ports; 0 picks free ones.
+        for persistent data; without one, old records expire only if a retention is set, or by `apply_retention`.
+        ``port``: the first of consecutive broker ports; 0 picks free ones.
 
         ``security``: "PLAINTEXT", "SSL", "SASL_PLAINTEXT" or "SASL_SSL". TLS needs the `security` extra: run
         ``pip install '.[security]'`` in a clone of Odradek. SASL adds users with ACLs: "admin" is a super user,
@@ -83,7 +86,8 @@ class Cluster:
             raise ValueError(f"security must be one of {', '.join(_PROTOCOLS)}, not {security!r}")
         self.brokers = brokers
         self._arguments = [f"--brokers={brokers}", f"--port={port}", f"--log-level={log_level}"]
-        self._arguments += [f"--override={key}={_text(value)}" for key, value in (config or {}).items()]
+        settings = {**(_ON_TEMPORARY_DATA if data_dir is None else {}), **(config or {})}
+        self._arguments += [f"--override={key}={_text(value)}" for key, value in settings.items()]
         if data_dir is not None:
             self._arguments.append(f"--data-dir={os.path.abspath(data_dir)}")
         if security != _PROTOCOLS[0]:

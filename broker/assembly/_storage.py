@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
+from odradek.broker.assembly._default_retention import SWITCH, DefaultRetention
 from odradek.broker.assembly._deletion_check import DeletionCheck
 from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.cluster.controller_channel import ControllerChannel
@@ -59,6 +60,8 @@ def make_log_manager(
     )
 
     manager.env.removable_below = lambda _: 0  # until the other replicas can be asked
+    if not config.get_bool(SWITCH):
+        manager.env.spares_expired = DefaultRetention(config, manager.topic_overrides).spares
 
     def recover() -> None:
         manager.startup(partial(find_assignment, zk, config.broker_id, topics))

@@ -130,6 +130,7 @@ def apply_total_retention(
         for span in spans:
             is_over_size = config.retention_bytes >= 0 and excess >= span.size
             is_too_old = 0 <= config.retention_ms < now_ms - span.timestamp
+            is_too_old = is_too_old and not log.env.spares_expired(log.topic_partition, log.topic_id)
             if span.end_offset > limit or not (is_over_size or is_too_old or span.size == 0):
                 break
             start, excess = span.end_offset, excess - span.size

@@ -98,6 +98,9 @@ class LogEnvironment:
         are deleted. It may wait, so no lock is held."""
         self.may_expire: Callable[[TopicPartition], bool] = lambda _: True
         """False while the remote store may know later settings for a log that is not tiered. It does not block."""
+        self.spares_expired: Callable[[TopicPartition, bytes | None], bool] = lambda *_: False
+        """Asked with a log's partition and topic id after `retention.ms` has condemned records in the background, and
+        before `is_config_current`. True keeps them. It may wait too."""
         self.removable_below: Callable[[TopicPartition], int] = lambda _: MAX_INT64
         """Asked before a cleaning: the other replicas still need the tombstones and markers from this offset on. It
         may wait too."""

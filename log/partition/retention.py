@@ -18,7 +18,7 @@ from odradek.log.partition.partition_log import PartitionLog
 Breach = Callable[[LogSegment, LogSegment | None], bool]
 
 
-def delete_old_segments(log: PartitionLog) -> int:
+def delete_old_segments(log: PartitionLog, *, _is_requested: bool = False) -> int:
     """Apply all rules of the topic's policy; returns the number of segments deleted.
 
     With `delete` in `cleanup.policy`: log start offset, `retention.bytes`, `retention.ms`, in this order; otherwise
@@ -31,7 +31,8 @@ def delete_old_segments(log: PartitionLog) -> int:
         if config.delete and not config.remote_storage_enable and log.env.may_expire(log.topic_partition):
             size, age = config.retention_bytes, config.retention_ms
             deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
-            deleted += _expire(log, config, partial(too_old, log, age), f"retention.ms={age}")
+            by_age = partial(too_old, log, age)
+            deleted += _expire(log, config, by_age, f"retention.ms={age}", may_spare=not _is_requested)
         return deleted
 
 
@@ -47,12 +48,16 @@ def _remove_below_start(log: PartitionLog) -> int:
         return delete_oldest(log, lambda: deletable(log, breach), lambda _: None, "below the log start offset")
 
 
-def _expire(log: PartitionLog, config: LogConfig, rule: Callable[[], Breach], reason: str) -> int:
+def _expire(
+    log: PartitionLog, config: LogConfig, rule: Callable[[], Breach], reason: str, *, may_spare: bool = False
+) -> int:
     """Apply a rule of `config` if that is still current, and only to records from before the confirmation."""
     with log.lock:
         end = log.log_end_offset
         if not deletable(log, rule()):
             return 0
+    if may_spare and log.env.spares_expired(log.topic_partition, log.topic_id):
+        return 0
     if not log.env.is_config_current(log.topic_partition, log.topic_id, config):
         return 0
     breach = rule()

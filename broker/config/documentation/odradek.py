@@ -25,6 +25,9 @@ KEYS: dict[str, str] = {
     "registry.",
     "odradek.console.write": "Whether the console can create and delete topics, alter topic configs, produce and "
     "delete records, and reset offsets.",
+    "odradek.default.retention.enable": "Whether the default retention time deletes records. If false, records expire "
+    "only where their topic sets retention.ms or retention.bytes, or the broker sets a log.retention.* key or "
+    "log.initial.task.delay.ms. The pytest fixtures, KafkaContainer and a Cluster without data_dir turn it off.",
     "odradek.election.wait.ms": "How long the controller lets a partition wait for a replica that may have more "
     "records, once another replica could lead, in ms. It applies to a last leader that stopped cleanly with "
     "unreplicated acknowledged records, and with min.insync.replicas=1 to all replicas after a restore of ZooKeeper.",

@@ -114,4 +114,5 @@ class FollowerCuts:
         # Retention goes by a segment's file where records have no timestamps, so finding no newer one proves nothing.
         leader, tp = self.truncation.leader, partition.topic_partition
         first_dated, first_kept = (leader.offset(tp, each, partition.leader_epoch) for each in (0, oldest))
-        return first_dated == leader_start and first_kept >= log.log_start_offset
+        are_too_old = first_dated == leader_start and first_kept >= log.log_start_offset
+        return are_too_old and not log.env.spares_expired(tp, log.topic_id)
