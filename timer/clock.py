@@ -8,6 +8,8 @@ import threading
 import time
 from typing import Protocol
 
+from odradek.timer._never import is_never
+
 
 class Clock(Protocol):
     """Where time comes from.
@@ -55,7 +57,7 @@ class SystemClock:
         return time.time_ns() // 1_000_000
 
     def wait(self, condition: threading.Condition, timeout_ms: float | None) -> bool:
-        return condition.wait(None if timeout_ms is None else max(timeout_ms, 0.0) / 1000.0)
+        return condition.wait(None if timeout_ms is None or is_never(timeout_ms) else max(timeout_ms, 0.0) / 1000.0)
 
 
 class UnfrozenClock(SystemClock):

@@ -227,4 +227,4 @@ def _make_fetchers(
             metrics,
         )
 
-    return FetcherManager(config.get_int("num.replica.fetchers"), make, failed, metrics)
+    return FetcherManager(max(1, config.get_int("num.replica.fetchers")), make, failed, metrics)

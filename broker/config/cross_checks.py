@@ -10,9 +10,12 @@ from odradek.broker.config._tiering import STORE, SWITCH
 from odradek.broker.config.broker_keys import SYNONYMS
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.versions import MetadataVersion
+from odradek.log.config import MAX_INT64
 from odradek.log.java_values import parse_integer, trim
 
 _MIN_DEDUPE_BYTES = 1024 * 1024
+_NEVER = {"log.retention.ms": -1, "log.flush.interval.ms": MAX_INT64}
+"""The families in which any negative value means "never", and how a topic's config says that."""
 
 
 def synonym_ms(values: Mapping[str, Any], name: str) -> int | None:
@@ -20,7 +23,7 @@ def synonym_ms(values: Mapping[str, Any], name: str) -> int | None:
     for member, unit in SYNONYMS[name]:
         value = values[member]
         if value is not None:
-            return int(value) * unit
+            return _NEVER[name] if value < 0 and name in _NEVER else int(value) * unit
     return None
 
 
@@ -92,9 +95,8 @@ def check_values(values: Mapping[str, Any]) -> None:
 
 
 def _check_logs(values: Mapping[str, Any], require: Any) -> None:
-    retention = synonym_ms(values, "log.retention.ms")
     require(
-        retention is None or retention == -1 or retention >= 1,
+        synonym_ms(values, "log.retention.ms") != 0,
         "log.retention.ms must be unlimited (-1) or, greater than or equal to 1",
     )
     require((synonym_ms(values, "log.roll.ms") or 0) >= 1, "log.roll.ms must be greater than or equal to 1")

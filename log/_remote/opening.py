@@ -21,7 +21,7 @@ OPTIONS = ("endpoint", "region", *SECRET_OPTIONS, "instance.role", "request.time
 DEFAULT_TIMEOUT_MS = 30_000
 PATIENCE_MS = 60_000
 """With a busy store, for commands and Spark. Unlike a broker's task, they are not repeated by themselves."""
-_MAX_TIMEOUT_MS = 3_600_000
+_MAX_TIMEOUT_MS = 2**31 - 1
 _FORMS = f"{SETTING} must be s3://BUCKET, s3://BUCKET/PREFIX or file:///PATH"
 
 
@@ -39,7 +39,7 @@ def open_store(
     given = _given(options)
     parts = _split(url.strip(), SETTING)
     timeout = given.pop("request.timeout.ms", str(DEFAULT_TIMEOUT_MS))
-    if not re.fullmatch(r"[0-9]{1,9}", timeout) or not 1 <= int(timeout) <= _MAX_TIMEOUT_MS:
+    if not re.fullmatch(r"[0-9]{1,10}", timeout) or not 1 <= int(timeout) <= _MAX_TIMEOUT_MS:
         raise ValueError(f"{SETTING}.request.timeout.ms must be a number from 1 to {_MAX_TIMEOUT_MS}")
     role = given.pop("instance.role", "false").lower()
     if role not in ("true", "false"):

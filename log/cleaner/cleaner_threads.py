@@ -59,7 +59,7 @@ class CleanerConfig:
 
 
 class Throttler:
-    """Keeps all threads together below a rate in bytes a second, by making them wait."""
+    """Keeps all threads together below a rate in bytes a second, by making them wait. 0 or less is no limit."""
 
     def __init__(self, rate: float, clock: Clock, metrics: Metrics = NULL_METRICS) -> None:
         self.rate = rate
@@ -72,7 +72,7 @@ class Throttler:
     def __call__(self, size: int) -> None:
         """Counts `size` bytes, and waits when the rate of the last 300 ms or more was too high."""
         self._meter.mark(size)
-        if self.rate == float("inf"):
+        if not 0 < self.rate < float("inf"):
             return
         with self._condition:
             self._bytes += size

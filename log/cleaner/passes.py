@@ -93,7 +93,7 @@ class CleaningPasses:
         most_keys = max(0, plan.dirty[-1].end_offset - plan.first_dirty_offset) if plan.dirty else 0
         offsets = OffsetMap(plan.map_memory, plan.directory, most_keys)
         offsets.latest_offset = plan.first_dirty_offset - 1
-        limit = max(1, int(offsets.slots * plan.load_factor))
+        limit = max(1, int(offsets.slots * min(1.0, max(0.0, plan.load_factor))))
         transactions = CleanedTransactions()
         transactions.add_aborted(plan.dirty_aborted)
         for segment in plan.dirty:

@@ -15,8 +15,9 @@ KEYS: dict[str, str] = {
     "log.retention.check.interval.ms": "How often the broker checks for segments that are eligible for deletion, in "
     "ms.",
     "log.retention.hours": "Log retention time in hours, used if neither log.retention.ms nor log.retention.minutes "
-    "is set.",
-    "log.retention.minutes": "Log retention time in minutes, used if log.retention.ms is not set.",
+    "is set. A negative value means no limit.",
+    "log.retention.minutes": "Log retention time in minutes, used if log.retention.ms is not set. A negative value "
+    "means no limit.",
     "log.roll.hours": "Maximum time before a new segment is rolled, in hours, used if log.roll.ms is not set.",
     "log.roll.jitter.hours": "Maximum random jitter subtracted from the segment roll time, in hours, used if "
     "log.roll.jitter.ms is not set.",

@@ -21,6 +21,7 @@ from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeReques
 from odradek.network.sasl import gssapi_exchange
 from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError, ServerMechanism
 from odradek.network.server.authenticator import AuthenticationStep, SessionExpired
+from odradek.timer._never import is_never
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Message
@@ -258,7 +259,7 @@ class SaslAuthenticator:
         max_reauth_ms = self._settings.mechanisms[self._mechanism_name].max_reauth_ms
         if max_reauth_ms > 0:
             limits.append(max_reauth_ms)
-        if not limits:
+        if not limits or is_never(min(limits)):
             self._expires_ns = None
             return 0
         lifetime_ms = max(0, min(limits))

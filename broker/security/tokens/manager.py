@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 
 from odradek.broker.security.tokens.token import Principal, Token, decode, encode, hmac_of, password_of
+from odradek.log.config import MAX_INT64
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.sasl.mechanism import same_secret
 from odradek.network.sasl.scram import TokenCredential
@@ -104,7 +105,7 @@ class TokenManager:
         """A new token with its HMAC. A lifetime of 0 or less is the longest."""
         now = self._clock.wall_ms()
         longest = self._max_lifetime_ms
-        max_ms = now + (longest if lifetime_ms <= 0 else min(lifetime_ms, longest))
+        max_ms = min(now + (longest if lifetime_ms <= 0 else min(lifetime_ms, longest)), MAX_INT64)
         token = Token(self._new_id(), owner, requester, renewers, now, max_ms, 0)
         with self._changing:
             token = token.until(now + self._default_period_ms)

@@ -83,3 +83,16 @@ def test_system_clock_units_agree() -> None:
     after = clock.monotonic_ns()
     assert before // 1_000_000 <= ms <= after // 1_000_000
     assert abs(clock.wall_ms() - time.time() * 1000) < 5_000
+
+
+@pytest.mark.parametrize("timeout_ms", [2**63 - 1, (2**63 - 1) * 1000, float("inf")])
+def test_a_wait_of_any_length_ends_with_a_notification(timeout_ms: float) -> None:
+    condition = threading.Condition()
+
+    def notify() -> None:
+        with condition:
+            condition.notify_all()
+
+    with condition:
+        threading.Thread(target=notify, daemon=True).start()
+        assert SystemClock().wait(condition, timeout_ms)

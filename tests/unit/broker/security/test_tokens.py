@@ -266,3 +266,12 @@ def test_a_new_controller_removes_expired_tokens_without_waiting_for_the_interva
         brokers.clock.advance(5_000)
         scheduler.tick()
         assert len(brokers.znodes.stored) == left
+
+
+def test_a_token_without_an_end_has_the_largest_timestamps(brokers: Brokers) -> None:
+    never = 2**63 - 1
+    manager = TokenManager(
+        brokers.znodes, "key", brokers.clock, lambda: "id", lambda: b"s", max_lifetime_ms=never, default_period_ms=never
+    )
+    token, mac = manager.create(ALICE, ALICE, (), -1)
+    assert (token.expires_ms, token.max_ms, manager.renew(ALICE, mac, -1)) == (never, never, never)
