@@ -4,7 +4,7 @@ The ordinary interpreter switches threads only between instructions, so here it 
 free-threaded one they really run at the same time. By itself, with the tests of timers and of readers beside a writer:
 
     PYTHON_GIL=0 python3.14t -m pytest tests/unit/test_thread_shared.py tests/unit/timer/test_threads.py \
-        tests/unit/log/test_log_threads.py
+        tests/unit/log/test_log_threads.py tests/unit/broker/fetching/test_reader_races.py
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from typing import Any
 import pytest
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.broker.fetching.fetch_session import FetchSessionCache
+from odradek.broker.fetching._sessions import SessionCache
 from odradek.broker.metrics import MetricsRegistry
 from odradek.broker.replication._availability import Availability
 from odradek.broker.replication._replica.machine import Replica
@@ -167,18 +167,23 @@ def test_metrics() -> None:
 
 def test_fetch_sessions() -> None:
     """Ids are not given twice, and the bound holds."""
-    cache = FetchSessionCache(200, CLOCK, SeededChance(1), NULL_METRICS)
+    cache: SessionCache[Any] = SessionCache(200, CLOCK, SeededChance(1), NULL_METRICS)
     ids: list[list[int]] = [[] for _ in range(THREADS)]
+
+    def make(session_id: int, now_ms: int) -> Any:
+        return SimpleNamespace(
+            id=session_id, privileged=False, created_ms=now_ms, last_used_ms=now_ms, cached_size=1, close=lambda: None
+        )
 
     def work(number: int) -> None:
         for item in range(1500):
-            found = cache.maybe_create(False, {}, False)
+            found = cache.add(False, 1, make)
             if found:
                 ids[number].append(found)
                 session = cache.get(found)
                 assert session is None or session.id == found
                 if session is not None and item % 2:
-                    cache.touch(session)
+                    cache.note_use(session, 2)
             if item % 3 == 0 and ids[number]:
                 cache.remove(ids[number][-1])
 

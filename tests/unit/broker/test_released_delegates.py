@@ -28,7 +28,7 @@ from tests.support.consumer_groups import CONFIG, Client, consumer_coordinator, 
 from tests.support.groups import Answer, partition
 from tests.support.offset_stores import Store
 from tests.support.wire import produce_request
-from tests.unit.broker.fetching.test_fetch_session import Sessions, answer, key
+from tests.unit.broker.fetching.test_released_sessions import Sessions, answer, key
 from tests.unit.broker.groups.share.harness import Shares
 from tests.unit.broker.harness import TP, LeadingBroker
 from tests.unit.broker.turns.driven import driven_broker

@@ -98,7 +98,7 @@ class Link:
         self.info, self.said = ConnectionInfo("id", principal=principal), []
 
     def close(self):
-        for kept in self.info.repeated.values():
+        for kept in list(self.info.repeated.values()):
             kept.close()
 
     def respond(self, request, kind, payload):
