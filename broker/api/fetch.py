@@ -27,7 +27,7 @@ from odradek.broker.replication.results import ClientMetadata, FetchParams, LogR
 from odradek.broker.requests._fetch.admission import CONSUMER_METRICS as CONSUMER_METRICS
 from odradek.broker.requests._fetch.admission import serve
 from odradek.broker.requests._fetch.readers import ANY_CLIENT, params_of
-from odradek.broker.requests._fetch.responses import Responses
+from odradek.broker.requests._fetch.responses import NO_SESSION, Responses
 from odradek.broker.requests._fetch.responses import partition_answer as partition_answer
 from odradek.broker.requests._fetch.wire import of_message
 from odradek.broker.requests.registry import Call, api
@@ -70,7 +70,7 @@ def respond_to_consumer(
     call: Call[FetchRequest], context: Any, key: PartitionKey, tp: TopicPartition, result: LogReadResult
 ) -> None:
     """Respond to a fetch of one partition, whose `FetchContext` the caller has made."""
-    session = SimpleNamespace(settle=context.settle, give_up=context.throttled)
+    session = SimpleNamespace(count_named=NO_SESSION.count_named, settle=context.settle, give_up=context.throttled)
     member = call.raw, call if call.has_quotas else None, session
     cached = context.cached_of(key)
     Responses(call.broker, call.version, -1, False).respond([member], [(cached, result)], 1, None, [cached.entry])

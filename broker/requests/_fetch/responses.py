@@ -53,7 +53,11 @@ Settled = tuple[ErrorCode, int, Sequence[Outcome]]
 
 
 class Session(Protocol):
-    """One of its methods is called for each response."""
+    """Either `settle` or `give_up` is called for each response."""
+
+    def count_named(self, outcomes: Sequence[Any], width: int) -> int:
+        """How many of the fetch's `width` partitions the response would name. It changes nothing."""
+        ...
 
     def settle(self, outcomes: Sequence[Any]) -> Settled: ...
 
@@ -61,6 +65,9 @@ class Session(Protocol):
 
 
 class _NoSession:
+    def count_named(self, outcomes: Sequence[Outcome], width: int) -> int:
+        return width
+
     def settle(self, outcomes: Sequence[Outcome]) -> Settled:
         return _NONE, INVALID_SESSION_ID, outcomes
 
@@ -140,12 +147,13 @@ class Responses:
             requests[0].responder.respond_group(requests, frames, _codes(sent, frame))
 
     def _is_withheld(self, call: Call[Any], session: Session, outcomes: list[Outcome], width: int) -> bool:
-        """Whether a consumer got an empty response because of its quota. Partitions that its session leaves out count
-        too. What brokers fetch has other quotas, and a client that only claims to be one is a consumer."""
+        """Whether a consumer got an empty response because of its quota. Its session is not settled then, and so loses
+        no change. What brokers fetch has other quotas, and a client that only claims to be one is a consumer."""
         if self.exempt:
             call.exempt()
             return False
-        if not call.withholds(_RESPONSE_BYTES + sum(result.size for _, result in outcomes) + _PARTITION_BYTES * width):
+        overhead = _RESPONSE_BYTES + _PARTITION_BYTES * session.count_named(outcomes, width)
+        if not call.withholds(overhead + sum(result.size for _, result in outcomes)):
             return False
         call.respond(FetchResponse(session_id=session.give_up()))
         return True

@@ -135,6 +135,15 @@ class SessionReader(ClientReader):
         entries = [each.entry for each, _ in outcomes] if self.responses.is_old else ()
         self.responses.respond(members, outcomes, self.size, None, entries)
 
+    def count_named(self, outcomes: Sequence[tuple[Wanted, LogReadResult]], width: int) -> int:
+        if not self.session_id:
+            return width
+        return sum(not _is_known(each if each.reader is self else self._own(each), result) for each, result in outcomes)
+
+    def _own(self, wanted: Wanted) -> Wanted:
+        """This session's subscription to the same partition."""
+        return self.topics[wanted.key[self.uses_topic_ids]].wanted[wanted.key[2]]
+
     def settle(self, outcomes: Sequence[tuple[Wanted, LogReadResult]]) -> Settled:
         """From now on the fetcher is taken to know these results. Returns those that it has to hear of.
 
@@ -144,15 +153,11 @@ class SessionReader(ClientReader):
         for outcome in outcomes:
             each, result = outcome
             if each.reader is not self:
-                each = self.topics[each.key[self.uses_topic_ids]].wanted[each.key[2]]
+                each = self._own(each)
                 self.marked[each] = None
             if result.size or is_full:  # what has returned records goes to the end, and so starves no other
                 self.last_rank = each.rank = self.last_rank + 1
-            elif (
-                each.high_watermark == result.high_watermark
-                and each.log_start_offset == result.log_start_offset
-                and (result.basis is not None or result.is_nothing)
-            ):
+            elif _is_known(each, result):
                 continue
             # After an error or a divergence the next good result is sent in full.
             each.high_watermark = -1 if result.error or result.diverging_epoch else result.high_watermark
@@ -175,6 +180,15 @@ class SessionReader(ClientReader):
             self.close()
         self.end()
         return self.session_id
+
+
+def _is_known(wanted: Wanted, result: LogReadResult) -> bool:
+    """Whether an incremental response leaves this result out."""
+    return (
+        wanted.high_watermark == result.high_watermark
+        and wanted.log_start_offset == result.log_start_offset
+        and (result.basis is not None or result.is_nothing)
+    )
 
 
 def _rank(outcome: tuple[Wanted, LogReadResult]) -> int:

@@ -8,6 +8,7 @@ from odradek.broker.fetching.fetch_session import PartitionKey
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.broker.requests._fetch.sessions import SessionReader
+from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.turns import fetch as fetch_groups
 from odradek.broker.turns.calls import call_of
 from odradek.log.records.validation import AppendOrigin
@@ -120,6 +121,37 @@ def test_a_quota_withholds_only_the_records_of_its_client(broker, topic, queued)
         ({0: 1}, False), ({}, True), ({0: 1}, False),
     ]  # fmt: skip
     assert not queued
+
+
+def test_each_session_is_charged_for_what_it_is_told_and_loses_nothing_while_it_is_throttled(
+    broker, topic, monkeypatch
+):
+    sizes, withheld = [], set()
+
+    def withholds(call, size):
+        sizes.append(size)
+        return call.header.client_id in withheld
+
+    def ask(epoch, offsets):
+        sizes.clear()
+        for name, client in clients.items():
+            fetch(client, topic, offsets, (sessions.get(name, 0), epoch), client_id=name)
+        broker.turn(*clients.values())
+        return {name: client.response() for name, client in clients.items()}
+
+    monkeypatch.setattr(QuotaCall, "withholds", withholds)
+    clients, sessions = {name: broker.client() for name in ("first", "second", "third")}, {}
+    sessions = {name: response.session_id for name, response in ask(0, from_start()).items()}
+    assert sizes == [40 + 50 * PARTITIONS] * 3
+    ask(1, {})
+    assert sizes == [40] * 3
+    write(broker, topic, 2)
+    withheld.add("second")
+    assert [counts(each) for each in ask(2, {2: 1}).values()] == [{2: 0}, {}, {2: 0}]
+    assert sizes == [90] * 3
+    withheld.clear()
+    assert [counts(each) for each in ask(3, {}).values()] == [{}, {2: 0}, {}]
+    assert sorted(sizes) == [40, 40, 90]
 
 
 @pytest.mark.parametrize("step", ["state", "settle"])
