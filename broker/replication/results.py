@@ -60,6 +60,7 @@ class FetchParams:
         "max_wait_ms",
         "min_bytes",
         "only_leader",
+        "only_leader_without_epoch",
         "reader",
         "replica_epoch",
         "replica_id",
@@ -87,6 +88,8 @@ class FetchParams:
         self.client = client
         # A consumer old enough not to know of followers must be served by the leader; so must followers.
         self.only_leader = replica_id >= 0 or (replica_id != FUTURE_REPLICA_ID and client is None)
+        self.only_leader_without_epoch = False
+        """The same, for those partitions of which the fetch names no leader epoch."""
         self.hard_max_bytes = version <= 2
         self.reader = isolation * 2 + self.only_leader
         """Equal for fetches that may see the same."""

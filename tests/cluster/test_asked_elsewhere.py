@@ -93,7 +93,8 @@ def check_fetch(follower: Broker, partition: int) -> None:
         place = FetchPartition(
             partition=partition, fetch_offset=offset, partition_max_bytes=1_000, current_leader_epoch=epoch
         )
-        request = FetchRequest(max_wait_ms=0, min_bytes=0, topics=[FetchTopic(topic=TOPIC, partitions=[place])])
+        topics, rack = [FetchTopic(topic=TOPIC, partitions=[place])], "near" if version >= 11 else ""
+        request = FetchRequest(max_wait_ms=0, min_bytes=0, topics=topics, rack_id=rack)
         ((found,),) = (topic.partitions for topic in wire.call(follower, request, version).responses)
         return ErrorCode.of(found.error_code)
 

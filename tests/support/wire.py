@@ -122,7 +122,9 @@ def fetch_request(
 
 
 def fetch(broker: Broker, topic: str, offset: int, *, version: int = FETCH_VERSION, **options: Any) -> PartitionData:
-    """Read one partition, return its part of the answer."""
+    """Read one partition, return its part of the answer. By default it names a rack, so a follower serves it too."""
+    if version >= 11:
+        options.setdefault("rack_id", "tests")
     response = call(broker, fetch_request(topic, offset, **options), version)
     assert response.error_code == 0
     answer = response.responses[0].partitions[0]

@@ -47,6 +47,11 @@ _CONSUMERS_LIMIT = 0.7
 _FOLLOWERS_SHARE = 0.75
 
 
+def requires_leader(params: FetchParams, data: FetchPartitionData) -> bool:
+    """Whether a follower refuses this partition of a fetch."""
+    return params.only_leader or (params.only_leader_without_epoch and data.current_leader_epoch == NO_EPOCH)
+
+
 def read_records(
     partition: Partition,
     params: FetchParams,
@@ -69,7 +74,7 @@ def read_records(
     isolation, unlocked = params.isolation, None
     if not partition.replica.is_leader:
         # A stale client is refused without the lock, which a follower holds while it truncates.
-        partition.local_log(leader_epoch, require_leader=params.only_leader)
+        partition.local_log(leader_epoch, require_leader=requires_leader(params, data))
     if not partition.lock.acquire(False):
         lock_for_read(partition, is_follower=params.replica_id >= 0)
     try:

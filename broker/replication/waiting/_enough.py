@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Protocol
 
-from odradek.broker.replication._leader.partition_reads import find_divergence
+from odradek.broker.replication._leader.partition_reads import find_divergence, requires_leader
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import FetchEntry, FetchParams
 from odradek.log._directory.admission import GO, REFUSE, Use
@@ -44,16 +44,19 @@ def has_enough(
                 and (log := slot.log) is not None
                 and not log.offline
                 and data.current_leader_epoch in (slot.replica.leader_epoch, NO_EPOCH)
-                and ((not params.only_leader and data.last_fetched_epoch < 0) or slot.replica.is_leader)
+                and (slot.replica.is_leader or (data.last_fetched_epoch < 0 and not requires_leader(params, data)))
             ):
-                if (end := log.read_limit(params.isolation)).message_offset == start.message_offset:
+                if (limit := log.read_limit(params.isolation).message_offset) == start.message_offset:
                     continue
-                if params.min_bytes <= 1 <= data.max_bytes and not replicas.traffic.holds_back(params, tp):
+                is_any_enough = params.min_bytes <= 1 <= data.max_bytes
+                if limit > start.message_offset and is_any_enough and not replicas.traffic.holds_back(params, tp):
                     return True
             partition = partitions.get_or_raise(tp)
             with partition.lock:
-                log = partition.local_log(data.current_leader_epoch, require_leader=params.only_leader)
+                log = partition.local_log(data.current_leader_epoch, require_leader=requires_leader(params, data))
                 end = log.read_limit(params.isolation)
+                if start.message_offset > log.log_end_offset:
+                    return True  # truncated below the fetch offset: the fetcher has to know
                 if data.last_fetched_epoch >= 0 and find_divergence(log, data) is not None:
                     return True
         except ApiError as error:
@@ -62,9 +65,8 @@ def has_enough(
             return True
         except StorageError:  # in the search for the limit's place; the read reports it for this partition alone
             return True
-        if start.message_offset > end.message_offset:
-            return True  # truncated below the fetch offset: the fetcher has to know
-        if start.message_offset == end.message_offset or replicas.traffic.holds_back(params, tp):
+        # A consumer can be ahead of the limit, since a follower learns the high watermark after its leader.
+        if start.message_offset >= end.message_offset or replicas.traffic.holds_back(params, tp):
             continue
         if start.segment_base_offset != end.segment_base_offset:
             # An older segment can be read to its end at once; a place in files that are there no more (the replica

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from odradek.broker.fetching._sessions import PartitionKey
 from odradek.broker.replication.metrics import _Widths as Widths
 from odradek.broker.replication.results import (
+    CONSUMER_REPLICA_ID,
     FUTURE_REPLICA_ID,
     ClientMetadata,
     FetchParams,
@@ -112,7 +113,10 @@ class ClientReader(Reader[Wanted]):
         return (each for topic in list(self.topics.values()) for each in list(topic.wanted.values()))
 
     def configure(self, asked: Asked, limit: int, client: ClientMetadata | None, is_broker: bool) -> None:
-        """Take over what holds for the whole request. Another identity may see other things, so all is read again."""
+        """Take over what holds for the whole request. Another identity may see other things, so all is read again.
+
+        There is a `client` only if this broker has a replica selector.
+        """
         given = settings_of(asked), limit, client, is_broker
         if given == self._asked:
             return
@@ -120,7 +124,13 @@ class ClientReader(Reader[Wanted]):
         params = self.params = params_of(asked, limit, client or ANY_CLIENT)
         self.responses = Responses(self.broker, params.version, params.replica_id, is_broker)
         params.copy_bytes = 0 if self.responses.is_old else self.responses.copy_bytes
-        identity = params.version, params.replica_id, params.replica_epoch, params.isolation, client, is_broker
+        # No selector sends a consumer without a rack to a follower. Without a leader epoch, nothing else would tell it
+        # that the leader has changed, and a follower learns of a quiet partition's records half a second late.
+        may_stray = client is None and not asked.rack_id and asked.replica_id == CONSUMER_REPLICA_ID
+        params.only_leader_without_epoch = may_stray
+        identity = (
+            params.version, params.replica_id, params.replica_epoch, params.isolation, may_stray, client, is_broker,
+        )  # fmt: skip
         if identity != self._identity:
             self._identity, self._judged = identity, None
             for each in self.all_wanted():

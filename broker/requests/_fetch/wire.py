@@ -105,7 +105,7 @@ class Asked:
 
 
 settings_of: Final = attrgetter(
-    "version", "replica_id", "replica_epoch", "max_wait_ms", "min_bytes", "max_bytes", "isolation_level"
+    "version", "replica_id", "replica_epoch", "max_wait_ms", "min_bytes", "max_bytes", "isolation_level", "rack_id"
 )
 """What holds for all partitions of an `Asked`."""
 

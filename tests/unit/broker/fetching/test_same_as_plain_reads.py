@@ -59,6 +59,7 @@ class Reference:
         manager, topic_id = self.server.manager, TOPIC_ID if version >= 13 else ZERO_UUID
         self.version, self.answer, self.until_ms = version, None, self.server.clock.monotonic_ms() + WAIT_MS
         params = params_of(of_message(request, version, {})[0], 1 << 20, ANY_CLIENT)
+        params.only_leader_without_epoch = not params.is_from_follower
         wanted = [
             (
                 PartitionKey("t", topic_id, each.partition),
