@@ -43,6 +43,7 @@ class Server(LeadingBroker):
             ),
             fetch_bounds=self.bounds,
             fetch_max_bytes=1 << 20,
+            isolation=SimpleNamespace(note_fetch=lambda *_: None),
             replica_manager=self.manager,
             action_queue=self.manager._action_queue,
         )
