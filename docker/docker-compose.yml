@@ -47,6 +47,10 @@ x-broker: &broker
 x-folder: &folder .:/etc/odradek/compose:ro,z
 
 x-settings: &settings
+  # A proxy that is set in .env cannot reach the cluster's services. Libraries differ in which spelling they prefer.
+  no_proxy: &direct
+    localhost,127.0.0.1,zookeeper,broker-0,broker-1,broker-2,registry,s3,prometheus,grafana,${no_proxy:-},${NO_PROXY:-}
+  NO_PROXY: *direct
   KAFKA_ZOOKEEPER_CONNECT: zookeeper:2181
   KAFKA_LISTENERS: INTERNAL://0.0.0.0:19092,EXTERNAL://0.0.0.0:9092
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT

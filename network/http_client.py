@@ -108,8 +108,10 @@ def _address(parts: SplitResult) -> tuple[str, int]:
 
 
 def _proxy(parts: SplitResult) -> SplitResult | None:
-    url = urllib.request.getproxies().get(parts.scheme)
-    if not url or urllib.request.proxy_bypass(parts.netloc):
+    proxies = urllib.request.getproxies()
+    url = proxies.get(parts.scheme)
+    is_off = "*" in map(str.strip, proxies.get("no", "").split(","))  # urllib takes `*` only as the whole list
+    if not url or is_off or urllib.request.proxy_bypass(parts.netloc):
         return None
     proxy = urlsplit(url if "://" in url else f"http://{url}")
     if proxy.scheme not in _PORTS:

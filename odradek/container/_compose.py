@@ -7,16 +7,21 @@ import os
 import re
 from pathlib import Path
 
-from odradek.container import mounted, names
-from odradek.container.plan import Plan, RefusedError
+from odradek.container import mounted, names, volumes
+from odradek.container.layout import Layout
+from odradek.container.plan import Plan, RefusedError, items
+from odradek.log.files.properties_text import parse_properties
+from odradek.network.config_providers import ProviderError, resolve
 
 FOLDER = "/etc/odradek/compose"
 """docker/docker-compose.yml mounts it."""
 _FILE = "docker/server.properties"
 _OF_ONE_BROKER = ("broker.id", "node.id", "advertised.listeners")
-_ASSIGNMENT = re.compile(rf"^[ \t]*(?:export[ \t]+)?({names.PREFIX}\w+)[ \t]*=(.*)$", re.MULTILINE)
+_ASSIGNMENT = re.compile(r"^[ \t]*(?:export[ \t]+)?(\w+)[ \t]*=(.*)$", re.MULTILINE)
 _LITERAL = re.compile(r"""(["']?)([^"'$\\]*?)\1(?:\s+#.*)?""")
 """A value without the escapes and variables that only Compose can resolve."""
+_TEMPORARY = ("/tmp", "/dev", "/dev/shm")
+"""Where a broker has a tmpfs that nobody chose for records. One that is mounted elsewhere may be a volume."""
 
 
 def apply_settings(plan: Plan) -> None:
@@ -35,14 +40,53 @@ def apply_settings(plan: Plan) -> None:
         plan.notes.append(f"{_FILE} sets {', '.join(given)}")
     plan.settings |= given
     with contextlib.suppress(OSError):  # the broker does not depend on those files
-        _note_lost_variables(plan, folder)
+        lines = dict(_ASSIGNMENT.findall(_text(folder / ".env")))
+        _note_lost_variables(plan, folder, lines)
+        _note_lost_hosts(plan, lines)
 
 
-def _note_lost_variables(plan: Plan, folder: Path) -> None:
+def avoid_tmpfs(plan: Plan) -> None:
+    """Replaces log directories that a stop would erase, such as Kafka's default, with the broker's volume."""
+    if not os.path.isdir(plan.layout.path(FOLDER)):
+        return
+    key = "log.dirs" if plan.settings.get("log.dirs", "").strip() else "log.dir"
+    try:
+        given = items(resolve(plan.settings, parse_properties, plan.environment).get(key, ""))
+    except ProviderError:
+        return  # the broker refuses to start, and says why
+    lost = [each for each in given if _is_temporary(plan.layout, each)]
+    if not lost:
+        return
+    plan.notes.append(
+        f"warning: {key} names {', '.join(lost)}, on a tmpfs that is erased when the container stops; "
+        "the broker uses its volume instead"
+    )
+    kept, own = [each for each in given if each not in lost], plan.layout.path(volumes.OWN)
+    if not kept:
+        plan.settings.pop("log.dir", None)  # `volumes.choose` then finds the data of earlier starts
+    elif not any(_real(each).is_relative_to(_real(own)) for each in kept):  # log directories cannot be nested
+        kept.append(str(volumes.log_directory(own)))
+    plan.settings["log.dirs"] = ",".join(kept)
+
+
+def _is_temporary(layout: Layout, directory: str) -> bool:
+    types = layout._file_systems()
+    around = [name for name in types if _real(directory).is_relative_to(_real(layout.root) / name.lstrip("/"))]
+    nearest = max(around, key=len, default="/")
+    return nearest in _TEMPORARY and types[nearest] == "tmpfs"
+
+
+def _real(path: str | Path) -> Path:
+    return Path(os.path.realpath(path))
+
+
+def _note_lost_variables(plan: Plan, folder: Path, lines: dict[str, str]) -> None:
     """Compose passes the variables of docker/.env to a new container, except those that its files set themselves."""
     services = "\n".join(map(_text, folder.glob("docker-compose*.yml")))
     preset = set(re.findall(rf"^ +({names.PREFIX}\w+):", services, re.MULTILINE))
-    for name, written in dict(_ASSIGNMENT.findall(_text(folder / ".env"))).items():
+    for name, written in lines.items():
+        if not name.startswith(names.PREFIX):
+            continue
         value, key = plan.environment.get(name), names.key_of(name)
         literal = _LITERAL.fullmatch(written.strip())
         if value is not None and (literal[2] == value if literal else name not in preset):
@@ -52,6 +96,17 @@ def _note_lost_variables(plan: Plan, folder: Path) -> None:
             plan.notes.append(f"warning: {name} in docker/.env has no effect, because a Compose file sets it; {remedy}")
         else:
             plan.notes.append(f"warning: {name} in docker/.env has no effect until `docker compose up` is run again")
+
+
+def _note_lost_hosts(plan: Plan, lines: dict[str, str]) -> None:
+    """Compose adds the user's hosts to the cluster's by substitution, in which the shell overrides docker/.env."""
+    for name in ("no_proxy", "NO_PROXY"):
+        literal = _LITERAL.fullmatch(lines.get(name, "").strip())
+        if literal and not set(items(literal[2])) <= set(items(plan.environment.get(name, ""))):
+            plan.notes.append(
+                f"warning: {name} in docker/.env has no effect until `docker compose up` is run again, "
+                f"without another {name} in the shell or an including project"
+            )
 
 
 def _text(path: Path) -> str:

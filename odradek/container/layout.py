@@ -44,8 +44,16 @@ class Layout:
 
     def mounts(self) -> set[str]:
         """All mount points. Unlike `os.path.ismount`, this finds bind mounts from the same file system."""
+        return set(self._file_systems())
+
+    def _file_systems(self) -> dict[str, str]:
+        """The type of the file system at each mount point."""
         try:
             lines = os.fsdecode(self.path("/proc/self/mountinfo").read_bytes()).splitlines()
         except OSError:
-            return set()
-        return {re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), line.split()[4]) for line in lines}
+            return {}
+        return {_unescaped(line.split()[4]): line.partition(" - ")[2].partition(" ")[0] for line in lines}
+
+
+def _unescaped(name: str) -> str:
+    return re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), name)

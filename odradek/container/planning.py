@@ -49,6 +49,7 @@ _STEPS: tuple[Callable[[Plan], None], ...] = (
     bitnami_sasl.log_in_to_zookeeper,
     log_levels.collect,
     topics.collect,
+    _compose.avoid_tmpfs,
     volumes.choose,
 )
 

@@ -78,8 +78,8 @@ class Stack:
             return self.engine.run(*compose_command(), *files, *arguments, check=check, timeout_s=timeout_s).stdout
 
     def container(self, service: str) -> str:
-        """Id of a service's container."""
-        return self.compose("ps", "-q", service).strip()
+        """Id of a service's container, also of a stopped one."""
+        return self.compose("ps", "-a", "-q", service).strip()
 
     def up(self) -> None:
         """Build, start, and wait until every broker serves and the internal topics can be made."""

@@ -93,6 +93,29 @@ def test_a_developers_project_includes_the_cluster(shop):
     eventually(lambda: "(healthy)" in shop.compose("ps", "broker-2"), "the recovery", 120)
 
 
+def test_a_users_log_directory_and_proxy(shop):
+    def run(*command):
+        return shop.compose("exec", "-T", "broker-0", *command)
+
+    with (shop.docker / ".env").open("a") as variables:
+        variables.write("KAFKA_LOG_DIRS=/tmp/kafka-logs\nHTTP_PROXY=http://127.0.0.1:9\nNO_PROXY=shop.example\n")
+    shop.compose("up", "--wait")
+    shop.stack.create_topic("kept")
+    load = Load(shop.stack, "kept")
+    load.send(30)
+    load.finish()
+    shop.compose("stop")
+    shop.compose("up", "--wait")
+    assert shop.stack.read_all("kept") == load.acknowledged
+    assert "log.dirs names /tmp/kafka-logs, on a tmpfs" in shop.compose("logs", "broker-0")
+
+    registry = "--schema-registry=http://registry:8081"
+    script = f"""echo '"string"' > /tmp/a.avsc; echo '"apples"' | odradek produce orders {registry}"""
+    run("sh", "-c", f"{script} --value-schema-file /tmp/a.avsc")
+    assert "apples" in run("odradek", "consume", "orders", "--exit-at-end", registry)
+    assert "shop.example" in run("printenv", "no_proxy").strip().split(",")
+
+
 def test_brokers_with_a_twentieth_of_a_core(shop):
     shop.override({service: {"cpus": 0.05} for service in SERVICES})
     shop.compose("up", "--wait")

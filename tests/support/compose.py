@@ -10,7 +10,8 @@ DOCKER = ROOT / "docker"
 VARIABLES = dict(re.findall(r"^(\w+)=(.*)$", (DOCKER / ".env").read_text(), re.MULTILINE))
 
 
-def services(file):
-    """Raises KeyError for a variable that docker/.env lacks."""
-    text = re.sub(r"\$\$|\$\{(\w+)[^}]*\}", lambda m: VARIABLES[m[1]] if m[1] else "$", (DOCKER / file).read_text())
+def services(file, **added):
+    """Raises KeyError for a variable that docker/.env lacks, except for those that only users add."""
+    variables = {"no_proxy": "", "NO_PROXY": ""} | VARIABLES | added
+    text = re.sub(r"\$\$|\$\{(\w+)[^}]*\}", lambda m: variables[m[1]] if m[1] else "$", (DOCKER / file).read_text())
     return yaml.safe_load(text)["services"]

@@ -24,7 +24,7 @@ class Container:
     def path(self, name):
         return self.root / name.lstrip("/")
 
-    def mount(self, name, text=None):
+    def mount(self, name, text=None, kind="ext4"):
         """A volume, or a file with this text."""
         path = self.path(name)
         (path if text is None else path.parent).mkdir(parents=True, exist_ok=True)
@@ -33,7 +33,7 @@ class Container:
         table = self.path("/proc/self/mountinfo")
         table.parent.mkdir(parents=True, exist_ok=True)
         with table.open("a") as file:
-            file.write(f"36 35 8:1 /source {name} rw - ext4 /dev/sda1 rw\n")
+            file.write(f"36 35 8:1 /source {name} rw - {kind} /dev/sda1 rw\n")
         return path
 
     def plan(self, **variables):

@@ -64,7 +64,7 @@ def test_the_repositorys_compose_file_is_taken_literally(container):
     service = yaml.safe_load((ROOT / "docker" / "docker-compose.yml").read_text())["services"]["broker-0"]
     volume = container.mount("/var/lib/odradek/data")
     plan = container.plan(**service["environment"])
-    expected = {key_of(name): value for name, value in service["environment"].items()}
+    expected = {key_of(name): value for name, value in service["environment"].items() if name.startswith("KAFKA_")}
     assert (plan.settings, plan.notes) == (expected | {"log.dirs": str(volume)}, [])
 
 
