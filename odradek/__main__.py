@@ -18,6 +18,9 @@ def main() -> None:
     if problem := unsupported_platform():
         sys.exit(f"odradek: {problem}")
     if sys.argv[1:2] == ["_template"]:
+        from odradek.dev._template.serving import exit_if_threaded
+
+        exit_if_threaded()  # before the imports, for which the first cluster waits
         from odradek.cli._services.template import run_template
 
         run_template(int(sys.argv[2]))

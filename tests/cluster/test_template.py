@@ -6,6 +6,7 @@ import multiprocessing
 import os
 import resource
 import signal
+import site
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -182,21 +183,65 @@ def test_a_cluster_outlives_its_template(own_template, monkeypatch, number):
     with Cluster() as cluster:
         cluster.produce("orders", "before")
         os.kill(TEMPLATE._process.pid, number)
-        monkeypatch.setattr(owner, "_PATIENCE_S", 0.2)
+        with monkeypatch.context() as impatient:
+            impatient.setattr(owner, "_PATIENCE_S", 0.2)
+            Cluster().start().stop()
         with Cluster() as later:
-            assert not any(map(is_forked, processes(later)))
+            assert all(map(is_forked, processes(later)))
         cluster.restart(0)
         assert [each.value for each in cluster.consume("orders", 1)] == [b"before"]
         servers = processes(cluster)
     assert not any(map(is_alive, servers))
 
 
-def test_a_template_with_a_thread_is_not_used(own_template, tmp_path, monkeypatch):
-    source = "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()"
-    (tmp_path / "sitecustomize.py").write_text(source)
+def test_a_dead_template_is_replaced_three_times(own_template):
+    forked = []
+    for _ in range(6):
+        with Cluster() as cluster:
+            forked.append(is_forked(cluster._process.address.pid))
+        if forked[-1]:
+            TEMPLATE._process.kill()
+            eventually(lambda: not is_alive(TEMPLATE._process.pid))
+    assert forked == [True] * 4 + [False] * 2
+
+
+THREADED = """
+import sys, threading
+if "_template" in sys.orig_argv:
+    notes = open(__file__ + ".notes", "a", buffering=1)
+    print("start", file=notes)
+    def note(event, arguments):
+        if event == "import" and arguments[0] == {0!r}:
+            threading.Thread(target=threading.Event().wait, daemon=True).start()
+        elif event == "import" and arguments[0] == "click":
+            print("imports", file=notes)
+    sys.addaudithook(note)
+"""
+
+
+@pytest.mark.parametrize(("module", "notes"), [("odradek.errors", ["start"]), ("kazoo", ["start", "imports"])])
+def test_a_template_with_a_thread_gives_up_early_and_for_good(own_template, tmp_path, monkeypatch, module, notes):
+    """The thread starts with the import of the module."""
+    (tmp_path / "sitecustomize.py").write_text(THREADED.format(module))
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    for _ in range(2):
+        with Cluster() as cluster:
+            assert not any(map(is_forked, processes(cluster)))
+    assert (tmp_path / "sitecustomize.py.notes").read_text().split() == notes
+
+
+@pytest.mark.parametrize("has_packages", [False, True])
+@pytest.mark.parametrize("searches_them", [False, True])
+def test_another_home_matters_only_for_its_packages(own_template, tmp_path, monkeypatch, has_packages, searches_them):
+    monkeypatch.setattr(site, "ENABLE_USER_SITE", searches_them)
+    monkeypatch.delenv("PYTHONUSERBASE", raising=False)
+    monkeypatch.setenv("HOME", str(tmp_path / "first"))
+    TEMPLATE.prepare()
+    monkeypatch.setenv("HOME", str(tmp_path))
+    if has_packages:
+        (tmp_path / ".local/lib/python{}.{}/site-packages".format(*sys.version_info)).mkdir(parents=True)
     with Cluster() as cluster:
-        assert not any(map(is_forked, processes(cluster)))
+        assert set(map(is_forked, processes(cluster))) == {not (has_packages and searches_them)}
 
 
 def test_paused_servers_end_with_their_supervisor():

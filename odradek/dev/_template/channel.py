@@ -14,6 +14,8 @@ from typing import NamedTuple
 
 READY, STARTED, ENDED = range(3)
 """The number in a report of STARTED is the server's process id, and in one of ENDED its exit status."""
+CANNOT_FORK = 3
+"""The exit status of a template whose successor would fail too."""
 _REPORT = struct.Struct("ii")
 _SIZE = struct.Struct("I")
 _MAX_DESCRIPTORS = 253  # what Linux passes in one message

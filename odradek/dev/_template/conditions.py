@@ -6,6 +6,7 @@ import contextlib
 import os
 import site
 import sys
+import sysconfig
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from odradek.dev.parent import uses_pipe
 
 SWITCH = "ODRADEK_NO_TEMPLATE"
 READ_AT_START = (
-    *("PYTHON", "_PYTHON", "__PYVENV", "HOME", "TMPDIR", "TZ", "LANG", "LC_", "LOCPATH"),  # by the interpreter
+    *("PYTHON", "_PYTHON", "__PYVENV", "TMPDIR", "TZ", "LANG", "LC_", "LOCPATH"),  # by the interpreter
     *("LD_", "GLIBC_", "MALLOC_", "OPENSSL_", "SSL", "FAKETIME"),  # by C libraries
     *("COVERAGE_", "COV_CORE_", "SETUPTOOLS_"),  # by .pth files
     *("ODRADEK_NO_EXTENSIONS", "CRAMJAM_"),  # by imports
@@ -30,12 +31,13 @@ def may_fork(environment: Mapping[str, str]) -> bool:
 
 def conditions(environment: Mapping[str, str]) -> object:
     """Equal values mean that a fork equals a program that this thread starts with `environment`. Raises OSError."""
-    search = environment.get("PYTHONPATH")
+    search, user_site = environment.get("PYTHONPATH"), _user_site(environment)
     return (
         sys.executable,
         {name: value for name, value in environment.items() if name.startswith(READ_AT_START)},
         [os.path.abspath(each) for each in search.split(os.pathsep)] if search else [],
-        _installations(),
+        user_site,
+        _installations([*site.getsitepackages(), *user_site]),
         [line for line in (_THREAD / "status").read_bytes().splitlines() if line.startswith(_OF_STATUS)],
         [path.read_bytes() for path in _present("limits", "cgroup")],
         [path.readlink() for path in _present("ns/mnt", "ns/net", "ns/user")],
@@ -48,10 +50,20 @@ def _present(*names: str) -> list[Path]:
     return [_THREAD / name for name in names if os.path.lexists(_THREAD / name)]
 
 
-def _installations() -> set[str]:
+def _user_site(environment: Mapping[str, str]) -> list[str]:
+    """The user's folder of packages, if a program would search it. `HOME` has no other effect on a start."""
+    if not (site.ENABLE_USER_SITE or sys.flags.no_user_site):  # a program does not inherit the flag
+        return []
+    home = environment.get("HOME", os.path.expanduser("~"))
+    base = environment.get("PYTHONUSERBASE") or f"{home}/.local"
+    folder = sysconfig.get_path("purelib", "posix_user", {"userbase": base})
+    return [os.path.abspath(folder)] if os.path.isdir(folder) else []
+
+
+def _installations(folders: list[str]) -> set[str]:
     """The installed packages with their versions, and the files that extend the interpreter's path."""
     names = set()
-    for folder in (*site.getsitepackages(), site.getusersitepackages()):
+    for folder in folders:
         with contextlib.suppress(OSError):
             names.update(os.listdir(folder))
     return {name for name in names if name.endswith((".dist-info", ".pth"))}

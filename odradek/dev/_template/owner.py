@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from odradek.dev._program import ODRADEK
-from odradek.dev._template.channel import READY, STARTED, Order, read_report, send_descriptors
+from odradek.dev._template.channel import CANNOT_FORK, READY, STARTED, Order, read_report, send_descriptors
 from odradek.dev._template.conditions import conditions, may_fork
 from odradek.dev._template.fork import Fork
 
@@ -22,6 +22,8 @@ _ROOM = " " * 1024
 """A process can only overwrite its command line, so the template's has room for those of the servers."""
 _PATIENCE_S = 20.0
 """For a template that does not respond. The first request also waits for its imports."""
+_REPLACEMENTS = 3
+"""Of templates that have died or hung. Whatever keeps ending them would make each cluster slower than its programs."""
 
 
 class Template:
@@ -33,15 +35,19 @@ class Template:
         """None before the start, and after the template has failed."""
         self._process: subprocess.Popen[bytes] | None = None
         self._conditions: object = None
+        """Those of the latest template. None if the next `prepare` shall start one."""
+        self._replacements = _REPLACEMENTS
         self._last_conditions: object = None
         self._tied: list[Fork] = []
         """A server would end with the last reference to its channel."""
 
     def prepare(self) -> None:
-        """Call before each cluster. If two in a row have other conditions than the template, it is replaced."""
+        """Call before each cluster. Replaces the template if it has died, or if two in a row have other conditions."""
         if not may_fork(os.environ):
             return
         with self._lock, contextlib.suppress(OSError):
+            if self._process is not None and self._process.poll() is not None:
+                self._give_up()
             now = conditions(os.environ)
             before, self._last_conditions = self._last_conditions, now
             if self._conditions is None or self._conditions != now == before:
@@ -97,13 +103,24 @@ class Template:
             process.wait()
 
     def after_fork(self) -> None:
-        """A fork of this process, such as one of `multiprocessing`, starts a template of its own."""
+        """A fork of this process, such as one of `multiprocessing`, starts a template of its own.
+
+        Under gevent this also runs for each subprocess, and a wait for the parent's template would never end.
+        """
         if self._process is not None:
-            self._process.returncode = 0  # so it is neither killed nor warned about
+            self._process.returncode = 0  # no warning that it still runs
+            self._process = None
         self.close()
         for each in self._tied:
             each.leave()
         self._lock, self._conditions, self._tied = threading.RLock(), None, []
+
+    def _give_up(self) -> None:
+        process = self._process
+        self.close()
+        if process is not None and process.returncode != CANNOT_FORK and self._replacements:
+            self._replacements -= 1
+            self._conditions = None
 
     def _start(self) -> None:
         self._requests, theirs = socket.socketpair()
@@ -130,7 +147,7 @@ class Template:
                 order.send(ours)
                 pid = _expect(ours, STARTED)
             except OSError:
-                self.close()
+                self._give_up()
                 raise
             on_failure.pop_all()
         return Fork(ours, pid)

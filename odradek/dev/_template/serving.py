@@ -15,16 +15,21 @@ from pathlib import Path
 from typing import NoReturn
 
 from odradek.dev._program import ODRADEK
-from odradek.dev._template.channel import ENDED, READY, STARTED, Order, report
+from odradek.dev._template.channel import CANNOT_FORK, ENDED, READY, STARTED, Order, report
 from odradek.dev.parent import PARENT
 
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
+def exit_if_threaded() -> None:
+    """A process with the threads of a debugger or a `sitecustomize` cannot be forked."""
+    if len(os.listdir("/proc/self/task")) > 1:
+        os._exit(CANNOT_FORK)  # a debugger would stop at a SystemExit
+
+
 def serve(descriptor: int) -> None:
     """Be the template. This returns in each server, which is then like a program that has just been started."""
-    if len(os.listdir("/proc/self/task")) > 1:
-        sys.exit("a process with several threads cannot be forked")  # a `sitecustomize` may have started one
+    exit_if_threaded()
     os.chdir("/")
     _set_title(["odradek-template"])
     with socket.socket(fileno=descriptor) as requests:
