@@ -22,6 +22,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
+from odradek._left_members import LeftMembers
+
 if TYPE_CHECKING:
     from odradek._chaos.injections import Injection
     from odradek.cluster import Cluster, Fault, SchemaRegistry
@@ -202,6 +204,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", _CHAOS_MARKER)
     config.stash[_CLUSTERS] = {}
     config.stash[_CHANGES] = _Changes()
+    config.pluginmanager.register(LeftMembers())
     if (workers := _option(config, "kafka_workers")) not in ("shared", "separate"):
         raise pytest.UsageError(f"kafka_workers must be shared or separate, not {workers!r}")
     if seed := _chaos_seeds(config):

@@ -50,6 +50,8 @@ class Steering:
                 from odradek.dev._reset import reset
 
                 return reset(supervisor.cluster, supervisor.security, self._clock, supervisor.registry)
+            case "memberships":
+                return [each for found in self._ask_all("memberships", request["since_ns"]) for each in found]
             case "start_registry":
                 return supervisor.start_registry().description()
             case "kill":
@@ -96,10 +98,8 @@ class Steering:
             case other:
                 raise CommandError(f"unknown request {other!r} to the dev cluster's supervisor")
 
-    def _ask_all(self, question: str, subject: str | int) -> None:
-        for broker in self._supervisor.cluster.brokers:
-            if broker.is_active:
-                broker._ask(question, subject)
+    def _ask_all(self, question: str, subject: str | int) -> list[Any]:
+        return [broker._ask(question, subject) for broker in self._supervisor.cluster.brokers if broker.is_active]
 
     def _add(self, rule: Rule) -> dict[str, Any]:
         try:

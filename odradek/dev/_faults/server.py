@@ -18,6 +18,7 @@ from odradek.dev._cleanup import compact_logs, expire_segments
 from odradek.dev._faults.chaos import ChaosFile
 from odradek.dev._faults.chaos_gate import ChaosGate
 from odradek.dev._faults.gate import Gate
+from odradek.dev._faults.members import Memberships
 from odradek.dev._faults.moves import Moves
 from odradek.dev._faults.rules import RuleFile
 from odradek.dev._faults.streams import Streams
@@ -27,6 +28,7 @@ from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.inline import InlineRule
 from odradek.network.server.request import Request
 from odradek.network.server.socket_server import SocketServer
+from odradek.timer.clock import UnfrozenClock
 from odradek.timer.worker import Worker
 
 if TYPE_CHECKING:
@@ -34,7 +36,13 @@ if TYPE_CHECKING:
 
 _CONFIGS_MS = 5_000
 _OF_MEMBERS: Final = frozenset(
-    {ApiKey.JOIN_GROUP, ApiKey.HEARTBEAT, ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.SHARE_GROUP_HEARTBEAT}
+    {
+        ApiKey.JOIN_GROUP,
+        ApiKey.SYNC_GROUP,
+        ApiKey.HEARTBEAT,
+        ApiKey.CONSUMER_GROUP_HEARTBEAT,
+        ApiKey.SHARE_GROUP_HEARTBEAT,
+    }
 )
 
 
@@ -76,8 +84,10 @@ class DevServer(BrokerServer):
         streams = Streams(self._rules, self.context, moves, self._later)
         chaos = ChaosGate(ChaosFile(self._rules.directory), streams)
         gate = Gate(self._rules, chaos, self.context, moves.handle, self._later)
+        self._memberships = Memberships(self.context, UnfrozenClock())  # the clock that the tests' process reads
         self._answers: dict[str, Callable[[Any], object]] = {
             "is_connected": self._is_connected,
+            "memberships": self._memberships.since,
             "rebalance": moves.start,
             "release": gate.release,
             "note_groups": lambda _: streams.note_groups(),
@@ -102,6 +112,7 @@ class DevServer(BrokerServer):
 
     def _note_member(self, request: Request) -> None:
         with contextlib.suppress(ProtocolError):
+            self._memberships.note(request.message.group_id, request.message.member_id)
             key = (request.message.group_id, request.connection.id)
             with self._lock:
                 if key not in self._members:
