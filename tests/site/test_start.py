@@ -80,6 +80,11 @@ def test_fixtures(kafka, kafka_consumer, turn):
         run([], tmp_path, stop, **own)
 
 
+def test_switching_names_the_lowest_protobuf():
+    lowest = re.search(r"needs protobuf (\S+) or later", (START / "switching.md").read_text())[1]
+    assert f'"protobuf>={lowest}"' in (ROOT / "pyproject.toml").read_text()
+
+
 def test_chaos(tmp_path):
     [source, _], [report, _] = blocks("chaos.md", "python"), blocks("chaos.md", "text")
     (tmp_path / "test_orders.py").write_text(source)

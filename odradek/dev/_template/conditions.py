@@ -6,7 +6,6 @@ import contextlib
 import os
 import site
 import sys
-import sysconfig
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -56,7 +55,7 @@ def _user_site(environment: Mapping[str, str]) -> list[str]:
         return []
     home = environment.get("HOME", os.path.expanduser("~"))
     base = environment.get("PYTHONUSERBASE") or f"{home}/.local"
-    folder = sysconfig.get_path("purelib", "posix_user", {"userbase": base})
+    folder = base + site.getusersitepackages().removeprefix(site.getuserbase())
     return [os.path.abspath(folder)] if os.path.isdir(folder) else []
 
 
