@@ -12,8 +12,8 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.timer.clock import Clock
 
 _MAX_MEMBERS = 10_000
-Membership = tuple[str, str, int, int]
-"""A group, a member id, and the first and the last time in nanoseconds at which the group is known to have had it."""
+Membership = tuple[str, str, int]
+"""A group, a member id, and when the member was first seen, in nanoseconds."""
 
 
 class Memberships:
@@ -23,6 +23,7 @@ class Memberships:
         self._broker, self._clock = broker, clock
         self._lock = threading.Lock()
         self._times: dict[tuple[str, str], tuple[int, int]] = {}
+        """When each member of each group was first and last seen, in the order of the latter."""
 
     def note(self, group: str, member_id: str) -> None:
         """Before a member's request is handled. The first request of most members has no id yet."""
@@ -34,7 +35,7 @@ class Memberships:
         for group in self._broker.group_coordinator.owned.all_groups():
             self._see(group.group_id, _member_ids(group))
         with self._lock:
-            return [(*key, first, last) for key, (first, last) in self._times.items() if last >= start_ns]
+            return [(*key, first) for key, (first, last) in self._times.items() if last >= start_ns]
 
     def _see(self, group: str, member_ids: list[str]) -> None:
         with self._lock:
