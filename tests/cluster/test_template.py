@@ -281,6 +281,7 @@ def test_a_fork_of_the_program_leaves_its_template_alone():
 
 WATCHED_IMPORTS = """
 import os, random
+import sysconfig  # it reads HOME for the folder of the user's packages, which is one of the conditions
 read = type(os.environ).__getitem__
 type(os.environ).__getitem__ = lambda self, name: (print(name), read(self, name))[1]
 os.urandom = os.getpid = os.getcwd = random._urandom = None
