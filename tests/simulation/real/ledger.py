@@ -209,6 +209,7 @@ class Ledger(Site):
             nonlocal position
             while position < end:
                 request = fetch_request(tp.topic, 0, -1, position, self.rng.choice((200, 9_000, 9_000)), 1)
+                request.rack_id = "ledger"  # or a follower would refuse it
                 answer = client.ask(broker or client.leader(*tp), request, 11).responses[0].partitions[0]
                 following = position if answer.error_code else _consume(answer, position, found, self.checks_crcs)
                 if following == position:

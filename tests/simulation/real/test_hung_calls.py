@@ -41,7 +41,7 @@ def test_a_stalled_replica_leaves_only_if_that_helps(tmp_path, stalled, leader, 
         directories = tuple(site.log(number).parent_dir for number in stalled)
         calls.hangs = lambda path, place: path.startswith(directories) and "FileRecords._walk" in place
         for number in stalled:
-            send(site, number, wire.fetch_request(TP.topic, 1), 11)
+            send(site, number, wire.fetch_request(TP.topic, 1, rack_id="near"), 11)
         site.cluster.runtime.run_for(STALL_MS + 3_000)
         assert all(site.log(n).env.disks[site.log(n).parent_dir].state.is_stalled for n in stalled)
         assert (site.state.leader, set(site.state.isr)) == (leader, isr)
