@@ -7,8 +7,10 @@ import click
 from odradek.cli._connection.client import bootstrap_option, cluster
 from odradek.cli._terminal.option_types import Milliseconds
 from odradek.cli._terminal.output import rows, say
+from odradek.client._open_transactions import ONGOING, open_transactions
 from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
+from odradek.client.transaction import Transaction, TransactionError
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_producers import (
@@ -119,6 +121,39 @@ def abort(bootstrap_server: str, topic: str, partition: int, start_offset: int) 
         partition=partition,
         aborted=True,
     )
+
+
+@command.command("fence")
+@bootstrap_option
+@click.option("--prefix", required=True, help="Start of the transactional ids, such as odradek- for Spark's writes.")
+@click.option("--topic", help="Only transactions that have written to this topic.")
+@click.option("--dry-run", is_flag=True, help="List the transactions without aborting them.")
+def _fence(bootstrap_server: str, prefix: str, topic: str | None, dry_run: bool) -> None:
+    """Abort open transactions through their coordinators. A producer that is still alive then fails."""
+    if not prefix:
+        raise click.BadParameter("it must not be empty", param_hint="--prefix")
+    found: list[list[object]] = []
+    failures = []
+    with cluster(bootstrap_server) as client:
+        names = [name for each in sorted(client.brokers()) for name in open_transactions(client, each, prefix)]
+        for name in sorted(names):
+            request = DescribeTransactionsRequest(transactional_ids=[name])
+            (state,) = client.call_coordinator(name, TRANSACTION_COORDINATOR, request).transaction_states
+            check_code(state.error_code, None, name)
+            topics = [each.topic for each in state.topics]
+            if state.transaction_state != ONGOING or (topic is not None and topic not in topics):
+                continue
+            try:
+                if not dry_run:
+                    transaction = Transaction(client, client.clock, name, client.request_timeout_ms)
+                    transaction.begin(state.transaction_timeout_ms)
+            except TransactionError as error:
+                failures.append(str(error))
+            else:
+                found.append([name, state.producer_id, ",".join(topics), ONGOING if dry_run else "Fenced"])
+    rows(["TransactionalId", "ProducerId", "Topics", "State"], found)
+    if failures:
+        raise CommandError("; ".join(failures))
 
 
 @command.command("find-hanging")
