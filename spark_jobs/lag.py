@@ -15,7 +15,8 @@ from typing import Any
 
 from pyspark.sql.streaming.listener import StreamingQueryListener
 
-from odradek.spark_jobs._offsets.planning import GROUP_REPORT, OffsetJson, Offsets, from_json, to_json
+from odradek.spark_jobs._offsets.planning import GROUP_REPORT, OffsetJson, Offsets, to_json
+from odradek.spark_jobs._offsets.position import Position
 from odradek.spark_jobs._settings.options import Partition
 
 logger = logging.getLogger("spark_jobs.lag")
@@ -79,7 +80,7 @@ class LagListener(StreamingQueryListener):
         query = str(event.progress.id)
         behind: list[int] = []
         for number, source in enumerate(event.progress.sources):
-            position, latest = _offsets(source.endOffset), _offsets(source.latestOffset)
+            position, latest = _offsets(source.endOffset), _log_ends(source.latestOffset)
             if position is None or not latest:
                 continue
             commits, failures = _group_report(source.latestOffset)
@@ -111,7 +112,7 @@ class LagListener(StreamingQueryListener):
 
 def lag_of(end: object, latest: object) -> Lag | None:
     """Lag from the offsets of a progress report (JSON text or mappings); None when they are not a topic's."""
-    position, last = _offsets(end), _offsets(latest)
+    position, last = _offsets(end), _log_ends(latest)
     return None if position is None or last is None else Lag.between(position, last)
 
 
@@ -138,7 +139,7 @@ def described(progress: Any) -> dict[str, Any]:
 
 
 def _behind(source: Mapping[str, Any]) -> OffsetJson:
-    position, latest = _offsets(source["endOffset"]) or {}, _offsets(source["latestOffset"]) or {}
+    position, latest = _offsets(source["endOffset"]) or {}, _log_ends(source["latestOffset"]) or {}
     return to_json(SourceLag("", "", 0, position, latest).by_partition)
 
 
@@ -150,6 +151,17 @@ def _group_report(latest: object) -> tuple[int, int]:
 
 
 def _offsets(value: object) -> Offsets | None:
+    position = _position(value)
+    return None if position is None else position.offsets
+
+
+def _log_ends(latest: object) -> Offsets | None:
+    """Before 4.2, Spark reports the end of the batch as the latest offset."""
+    position = _position(latest)
+    return None if position is None else {**position.offsets, **(position.latest or {})}
+
+
+def _position(value: object) -> Position | None:
     if isinstance(value, str):
         try:
             value = json.loads(value)
@@ -158,7 +170,7 @@ def _offsets(value: object) -> Offsets | None:
     if not isinstance(value, Mapping) or not all(isinstance(each, Mapping) for each in value.values()):
         return None
     try:
-        return from_json(value)
+        return Position.parse(dict(value))
     except (TypeError, ValueError):
         return None
 

@@ -7,6 +7,7 @@ connector and earlier releases read the key as a topic without partitions:
     "odradek/ids=clicks:ID,orders:ID": {}          the topic ids that the offsets belong to
     "odradek/start=clicks:0:17,clicks:1:0": {}     in batch 0 only, the offsets at which it starts
     "odradek/left=views:0:9:ID": {}                the partitions that the query once read and no longer does
+    "odradek/latest=clicks:0:400": {}              before Spark 4.2, the log ends that a limited batch did not reach
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ INITIAL: OffsetJson = {"odradek/initial": {}}
 _IDS = "odradek/ids="
 _START = "odradek/start="
 _LEFT = "odradek/left="
+_LATEST = "odradek/latest="
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,18 +37,18 @@ class Position:
     query_start: Offsets | None = field(default=None, compare=False)
     left: Position | None = None
     """Where the query left the partitions that it no longer reads. It continues there if they return."""
+    latest: Offsets | None = field(default=None, compare=False)
+    """The log ends beyond `offsets` when the batch was planned. They serve only to report the lag."""
 
     @classmethod
     def parse(cls, stored: OffsetJson) -> Position:
         """From a checkpoint of this release, of an earlier one or of Spark's connector."""
         ids = {topic: uuids.from_text(text) for topic, text in _entries(stored, _IDS) or ()}
-        start = _entries(stored, _START)
-        query_start = None if start is None else {(topic, int(number)): int(at) for topic, number, at in start}
         left = None
         if entries := _entries(stored, _LEFT):
             offsets = {(topic, int(number)): int(at) for topic, number, at, _ in entries}
             left = cls(offsets, {topic: uuids.from_text(text) for topic, _, _, text in entries if text})
-        return cls(from_json(stored), ids, query_start, left)
+        return cls(from_json(stored), ids, _offsets(stored, _START), left, _offsets(stored, _LATEST))
 
     def to_json(self) -> OffsetJson:
         """The same text for the same position: Spark compares positions as text."""
@@ -54,9 +56,10 @@ class Position:
         if self.topic_ids:
             ids = (f"{topic}:{uuids.to_text(each)}" for topic, each in sorted(self.topic_ids.items()))
             stored[_IDS + ",".join(ids)] = {}
-        if self.query_start is not None:
-            starts = (f"{topic}:{number}:{at}" for (topic, number), at in sorted(self.query_start.items()))
-            stored[_START + ",".join(starts)] = {}
+        for prefix, offsets in ((_START, self.query_start), (_LATEST, self.latest)):
+            if offsets is not None:
+                entries = (f"{topic}:{number}:{at}" for (topic, number), at in sorted(offsets.items()))
+                stored[prefix + ",".join(entries)] = {}
         if self.left is not None:
             texts = {topic: uuids.to_text(each) for topic, each in self.left.topic_ids.items()}
             places = sorted(self.left.offsets.items())
@@ -94,6 +97,11 @@ class Position:
         }
         ids = {topic: known.topic_ids[topic] for topic, _ in offsets if topic in known.topic_ids}
         return replace(self, left=Position(offsets, ids) if offsets else None)
+
+
+def _offsets(stored: OffsetJson, prefix: str) -> Offsets | None:
+    entries = _entries(stored, prefix)
+    return None if entries is None else {(topic, int(number)): int(at) for topic, number, at in entries}
 
 
 def _entries(stored: OffsetJson, prefix: str) -> list[list[str]] | None:

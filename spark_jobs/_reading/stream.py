@@ -73,7 +73,8 @@ class StreamPlanner:
     def latest_offset(self, start: OffsetJson, limit: ReadLimit | None) -> OffsetJson:
         """Where the next batch ends; the start itself when there is nothing to do yet.
 
-        The options limit the batch unless ``limit`` is ReadAllAvailable.
+        The options limit the batch unless ``limit`` is ReadAllAvailable. Spark passes none before 4.2, and then does
+        not ask for the log ends either, so the result has them.
         """
         is_first = start == INITIAL
         begin = self._initial() if is_first else Position.parse(start)
@@ -85,7 +86,10 @@ class StreamPlanner:
                 return start
             self._last_batch_ms = self._clock.monotonic_ms()
             offsets = self._limited(valid, end)
-        following = Position(offsets, end.topic_ids, valid if is_first else None)
+        unreached = (
+            {each: at for each, at in end.offsets.items() if at > offsets.get(each, at)} if limit is None else {}
+        )
+        following = Position(offsets, end.topic_ids, valid if is_first else None, latest=unreached or None)
         following = following._leaving(begin, self._options.subscription.matches)
         return start if following == begin and not is_first else following.to_json()
 
@@ -119,6 +123,8 @@ class StreamPlanner:
         """The end of what is there. An end before the start, or a partition that is gone, is asked for again, as a new
         leader may lag for a moment and a broker that has just started knows no topic; if it stays, records are gone:
         report it, and read on from the new end as Spark's connector does, or from the start of a recreated topic."""
+        if self._target is not None and self._target.offsets != begin.offsets:
+            self._latest()  # the lag includes what has arrived since
         end = self._target if self._target is not None else self._latest()
         deadline = self._clock.monotonic_ms() + SUSPICION_MS
         attempts = 0

@@ -15,6 +15,7 @@ from odradek.spark_jobs._offsets.position import INITIAL, Position
 from odradek.spark_jobs._reading.stream import StreamPlanner
 from odradek.spark_jobs._settings.options import Partition, ReadOptions
 from odradek.spark_jobs.cluster import DataLossError
+from odradek.spark_jobs.lag import lag_of
 from odradek.spark_jobs.option_table import OptionError
 from odradek.timer.clock import ManualClock
 from tests.unit.spark_jobs.made_up import MadeUpCluster, PassingClock, read_options
@@ -257,3 +258,26 @@ def test_a_recreated_topic_behind_the_group_is_data_loss() -> None:
     given: dict[str, Any] = {"startingOffsets": "group", "odradek.group.id": "g"}
     with pytest.raises(DataLossError, match="ended at 9 and now ends at 4"):
         planner(cluster, **given).latest_offset(INITIAL, ALL)
+
+
+def test_the_lag_of_limited_batches_before_admission_control():
+    """Spark then passes no limit, and reports each batch's end as the latest offset."""
+    stream = planner(
+        MadeUpCluster({A: 0, B: 0}, {A: 400, B: 0}), startingOffsets="earliest", maxOffsetsPerTrigger="100"
+    )
+    ends = [stream.initial_offset()]
+    for _ in range(5):
+        ends.append(stream.latest_offset(ends[-1], None))
+    assert [lag_of(end, end).max_offsets_behind for end in ends[1:5]] == [300, 200, 100, 0]
+    assert ends[4] == ends[5] == to_json({A: 400, B: 0})
+    assert stream.ranges(ends[1], ends[2]) == [Range("t", 0, 100, 200)]
+
+
+def test_the_lag_of_available_now_includes_later_records():
+    cluster = MadeUpCluster({A: 0}, {A: 200})
+    stream = planner(cluster, startingOffsets="earliest", maxOffsetsPerTrigger="100")
+    stream.prepare_available_now()
+    first = stream.latest_offset(stream.initial_offset(), ReadMaxRows(100))
+    cluster.ends[A] = 250
+    assert stream.latest_offset(first, ReadMaxRows(100)) == to_json({A: 200})
+    assert stream.last_known == {A: 250}
