@@ -11,6 +11,8 @@ Rows are kept apart by task, so a batch that is repeated must be cut into tasks 
 anything is committed: by the number and a checksum of the rows of every task that is repeated; and, as tasks that are
 not there any more can't tell, by the number of tasks, which the driver writes down (in a group of the query's name)
 before it commits the first transaction.
+
+`claims` describes how a write that fails finds the transactions of all its tasks.
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ from odradek.network.client.group_offsets import Committed, commit_offsets, fetc
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs._settings.options import Partition
 from odradek.spark_jobs._settings.write_options import WriteOptions
+from odradek.spark_jobs._writing.claims import ClaimedTransaction
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Slices
 from odradek.timer.clock import Clock, pause
@@ -193,13 +196,14 @@ def last_marker(client: ClusterClient, clock: Clock, options: WriteOptions, grou
 
 
 def begin(
-    client: ClusterClient, clock: Clock, options: WriteOptions, place: Place
+    client: ClusterClient, clock: Clock, options: WriteOptions, place: Place, token: str | None = None
 ) -> tuple[Transaction, Marker | None]:
     """Take over a task's transactional id, and what it has committed under it.
 
-    Raises ReplayError when a later batch was committed.
+    With the write's `token`, the driver can abort the transaction. Raises ReplayError when a later batch was committed.
     """
-    transaction = Transaction(client, clock, place.transactional_id, options.coordinator_timeout_ms)
+    arguments = client, clock, place.transactional_id, options.coordinator_timeout_ms
+    transaction = Transaction(*arguments) if token is None else ClaimedTransaction(*arguments, token)
     transaction.begin(options.transaction_timeout_ms)
     marker = last_marker(client, clock, options, place.transactional_id)
     if marker is not None and marker.batch > place.batch:

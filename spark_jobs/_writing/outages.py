@@ -17,7 +17,7 @@ from odradek.spark_jobs._writing.effectively_once import BATCH_ID
 logger = logging.getLogger("spark_jobs.producer")
 
 _GREETING_MS = 3_000
-_ABORT_MS = 15_000
+ABORT_MS = 15_000
 """Open transactions hold up readers, but `query.stop()` waits for their abort."""
 _greeted: set[tuple[str, str | None]] = set()
 
@@ -46,16 +46,20 @@ def greet(options: WriteOptions, client: ClusterClient) -> None:
 def can_abort(client: ClusterClient, transactional_ids: Iterable[str]) -> bool:
     """Wait briefly for any broker, and warn if none responds."""
     try:
-        client.metadata([], _ABORT_MS)
+        client.metadata([], ABORT_MS)
     except OSError as error:
-        logger.warning(
-            "cannot abort the transactions of %s (%s); read_committed consumers wait until the write is run again, or "
-            "for kafka.transaction.timeout.ms",
-            ", ".join(transactional_ids),
-            error,
-        )
+        warn_of_open_transactions(transactional_ids, error)
         return False
     return True
+
+
+def warn_of_open_transactions(transactional_ids: Iterable[str], reason: object) -> None:
+    logger.warning(
+        "cannot abort the transactions of %s (%s); read_committed consumers wait until the write is run again, until "
+        "`odradek transactions fence` ends them, or for kafka.transaction.timeout.ms",
+        ", ".join(transactional_ids) or "this write",
+        reason,
+    )
 
 
 def _task_property(name: str) -> str | None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -17,16 +17,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 from pyspark import TaskContext
-from pyspark.sql.types import (
-    ArrayType,
-    BinaryType,
-    DataType,
-    IntegerType,
-    StringType,
-    StructField,
-    StructType,
-    TimestampType,
-)
+from pyspark.sql.types import StructType
 
 from odradek.client.transaction import TransactionError
 from odradek.network.client.cluster_client import ClusterClient
@@ -37,9 +28,12 @@ from odradek.spark_jobs._kept_clients import clients
 from odradek.spark_jobs._settings.contact import Contact
 from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs._writing import effectively_once as once
+from odradek.spark_jobs._writing.aborting import abort_write
+from odradek.spark_jobs._writing.columns import check_rows
 from odradek.spark_jobs._writing.effectively_once import Marker, Place, Prepared
 from odradek.spark_jobs._writing.outages import can_abort, greet, look_up
 from odradek.spark_jobs._writing.producer import Producer, _ContinuingProducer
+from odradek.spark_jobs._writing.unfinished import RECORD_OPTION, Unfinished, new_token
 from odradek.spark_jobs.compat import DataSourceArrowWriter, DataSourceStreamArrowWriter, WriterCommitMessage
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Columns, Headers, RowError, Slices, encode_batches
@@ -50,7 +44,6 @@ from odradek.timer.clock import Clock, SystemClock
 
 Int64s = npt.NDArray[np.int64]
 
-_TEXT_OR_BYTES = (StringType, BinaryType)
 _NO_TIMESTAMP = -1
 # Rows are gathered up to this size before they are spread over partitions, so that batches are worth sending.
 GATHER_BYTES = 8 * 1024 * 1024
@@ -64,46 +57,57 @@ class Written(WriterCommitMessage):
     records: int
     bytes: int
     prepared: Prepared | None = None
+    token: str | None = None
 
 
 def check_schema(schema: StructType, options: WriteOptions) -> None:
     """Raise OptionError, naming column and types, when rows of this schema can't be records."""
-    types: dict[str, DataType] = {field.name.lower(): field.dataType for field in schema.fields}
-    if options.topic is None and "topic" not in types:
-        raise OptionError("the topic is missing; set the option topic or add a column 'topic'")
-    if "value" not in types:
-        raise OptionError(f"the column 'value' is missing; the columns are {', '.join(schema.names)}")
-    _check_type(types, "topic", StringType)
-    _check_type(types, "key", *_TEXT_OR_BYTES)
-    _check_type(types, "value", *_TEXT_OR_BYTES)
-    _check_type(types, "partition", IntegerType)
-    if options.include_timestamp:
-        if "timestamp" not in types:
-            raise OptionError("option includeTimestamp needs a column 'timestamp'")
-        _check_type(types, "timestamp", TimestampType)
-    if "headers" in types and not _is_headers(types["headers"]):
-        raise OptionError(
-            f"the column 'headers' has type {types['headers'].simpleString()}; "
-            "it must be array<struct<key:string,value:binary>>"
-        )
+    check_rows(schema, has_topic=options.topic is not None, has_timestamp=options.include_timestamp)
 
 
-def _check_type(types: Mapping[str, DataType], name: str, *allowed: type[DataType]) -> None:
-    found = types.get(name)
-    if found is not None and not isinstance(found, allowed):
-        wanted = " or ".join(each.typeName() for each in allowed)
-        raise OptionError(f"the column {name!r} has type {found.simpleString()}; it must be {wanted}: cast it")
+class _Write:
+    """One run of a batch write or micro-batch: the work of its tasks, and its end on the driver."""
+
+    def __init__(self, options: Mapping[str, str], schema: StructType) -> None:
+        given = {name.lower(): value for name, value in options.items()}
+        self._unfinished = Unfinished.of(given, schema.simpleString())
+        given.pop(RECORD_OPTION, None)
+        self._options = WriteOptions.parse(given)
+        check_schema(schema, self._options)
+        self.token = new_token()
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Spark pickles only the writer that it gives to tasks, and does so before they start."""
+        if self._options.effectively_once:
+            self._unfinished.add(self.token)
+        return vars(self)
+
+    def run_task(self, batches: Iterator[pa.RecordBatch]) -> Written:
+        return write_batches(self._options, batches, self.token)
+
+    def commit(self, messages: list[WriterCommitMessage | None]) -> None:
+        prepared, tokens = _reported(messages)
+        if any(each.topic is not None for each in prepared):
+            Contact(self._options.bootstrap_servers).set()  # the tasks have reached it
+            with _client(self._options) as client:
+                look_up(self._options, client)
+                once.commit(client, SystemClock(), self._options, prepared)
+        self._unfinished.remove(tokens)
+        freeze_imports()
+
+    def abort(self, messages: list[WriterCommitMessage | None], token: str | None) -> None:
+        """`token` is that of the tasks' writer, if it is known."""
+        if self._options.effectively_once:
+            prepared, tokens = _reported(messages)
+            tokens = {token} if token else tokens or self._unfinished.tokens()
+            abort_write(self._options, tokens, prepared)
+            self._unfinished.remove(tokens)
+        freeze_imports()
 
 
-def _is_headers(found: DataType) -> bool:
-    if not isinstance(found, ArrayType) or not isinstance(found.elementType, StructType):
-        return False
-    fields: list[StructField] = found.elementType.fields
-    return (
-        [field.name for field in fields] == ["key", "value"]
-        and isinstance(fields[0].dataType, StringType)
-        and isinstance(fields[1].dataType, BinaryType)
-    )
+def _reported(messages: list[WriterCommitMessage | None]) -> tuple[list[Prepared], set[str]]:
+    written = [each for each in messages if isinstance(each, Written)]
+    return [each.prepared for each in written if each.prepared], {each.token for each in written if each.token}
 
 
 class OdradekWriter(DataSourceArrowWriter):
@@ -112,43 +116,41 @@ class OdradekWriter(DataSourceArrowWriter):
     def __init__(self, options: Mapping[str, str], schema: StructType, overwrite: bool) -> None:
         if overwrite:
             raise OptionError("a topic can't be overwritten: use mode('append')")
-        self._options = WriteOptions.parse(options)
-        check_schema(schema, self._options)
+        self._write = _Write(options, schema)
 
     def write(self, iterator: Iterator[pa.RecordBatch]) -> WriterCommitMessage:
-        return write_batches(self._options, iterator)
+        return self._write.run_task(iterator)
 
     def commit(self, messages: list[WriterCommitMessage | None]) -> None:
-        _end(self._options, messages, _commit)
+        self._write.commit(messages)
 
     def abort(self, messages: list[WriterCommitMessage | None]) -> None:
-        _end(self._options, messages, _abort)
+        self._write.abort(messages, self._write.token)
 
 
 class OdradekStreamWriter(DataSourceStreamArrowWriter):
     """Streaming writes: each micro-batch at least once, or effectively once."""
 
     def __init__(self, options: Mapping[str, str], schema: StructType) -> None:
-        self._options = WriteOptions.parse(options)
-        check_schema(schema, self._options)
+        self._write = _Write(options, schema)
 
     def write(self, iterator: Iterator[pa.RecordBatch]) -> WriterCommitMessage:
-        return write_batches(self._options, iterator)
+        return self._write.run_task(iterator)
 
     def commit(self, messages: list[WriterCommitMessage | None], batchId: int) -> None:
-        _end(self._options, messages, _commit)
+        self._write.commit(messages)
 
     def abort(self, messages: list[WriterCommitMessage | None], batchId: int) -> None:
-        _end(self._options, messages, _abort)
+        self._write.abort(messages, None)  # Spark has created this writer anew
 
 
-def write_batches(options: WriteOptions, batches: Iterator[pa.RecordBatch]) -> Written:
+def write_batches(options: WriteOptions, batches: Iterator[pa.RecordBatch], token: str | None = None) -> Written:
     """Runs on executors: encode and send all rows, and wait until they are acknowledged."""
     clock = SystemClock()
     with task(), _client(options) as client:
         if options.effectively_once:
             look_up(options, client)
-            return write_once(options, client, clock, once.place_of(options, TaskContext.get()), batches)
+            return write_once(options, client, clock, once.place_of(options, TaskContext.get()), batches, token)
         batches = (each for each in batches if each.num_rows)
         if (first := next(batches, None)) is None:
             greet(options, client)
@@ -161,22 +163,27 @@ def write_batches(options: WriteOptions, batches: Iterator[pa.RecordBatch]) -> W
 
 
 def write_once(
-    options: WriteOptions, client: ClusterClient, clock: Clock, place: Place, batches: Iterator[pa.RecordBatch]
+    options: WriteOptions,
+    client: ClusterClient,
+    clock: Clock,
+    place: Place,
+    batches: Iterator[pa.RecordBatch],
+    token: str | None = None,
 ) -> Written:
     """The rows in a transaction that the driver commits, or nothing if they were committed before."""
-    transaction, marker = once.begin(client, clock, options, place)
+    transaction, marker = once.begin(client, clock, options, place, token)
     rows = once.Rows(options.topic)
     if marker is not None and marker.batch == place.batch:
         for table in _gathered(batches):
             rows.add(table)
         rows.check(marker, place, content=options.compare_rows)
-        return Written(0, 0, Prepared(place))
+        return Written(0, 0, Prepared(place), token)
     producer = Producer(options, client, clock, transaction)
     try:
         with contextlib.closing(producer):
             _send_all(options, producer, batches, clock, rows.add)
         if not producer.topics:
-            return Written(0, 0, Prepared(place))
+            return Written(0, 0, Prepared(place), token)
         (topic, *_) = producer.topics
         written = Marker(place.batch, topic, rows.records, rows.checksum)
         once.mark(client, transaction, marker, written)
@@ -186,7 +193,7 @@ def write_once(
                 transaction.end(committed=False)
         raise
     prepared = Prepared(place, transaction.producer_id, transaction.producer_epoch, topic)
-    return Written(producer.sent_records, producer.sent_bytes, prepared)
+    return Written(producer.sent_records, producer.sent_bytes, prepared, token)
 
 
 def _send_all(
@@ -205,30 +212,6 @@ def _send_all(
 
 def _client(options: WriteOptions) -> contextlib.AbstractContextManager[ClusterClient]:
     return clients.borrowed(options.client, options.bootstrap_servers, options.client_id, options.security)
-
-
-def _commit(client: ClusterClient, clock: Clock, options: WriteOptions, tasks: Sequence[Prepared]) -> None:
-    look_up(options, client)
-    once.commit(client, clock, options, tasks)
-
-
-def _abort(client: ClusterClient, clock: Clock, options: WriteOptions, tasks: Sequence[Prepared]) -> None:
-    if can_abort(client, [each.place.transactional_id for each in tasks if each.topic is not None]):
-        once.abort(client, clock, options, tasks)
-
-
-def _end(
-    options: WriteOptions,
-    messages: list[WriterCommitMessage | None],
-    end: Callable[[ClusterClient, Clock, WriteOptions, Sequence[Prepared]], None],
-) -> None:
-    """On the driver: what becomes of the tasks' transactions."""
-    prepared = [each.prepared for each in messages if isinstance(each, Written) and each.prepared is not None]
-    if any(each.topic is not None for each in prepared):
-        Contact(options.bootstrap_servers).set()  # the tasks have reached it
-        with _client(options) as client:
-            end(client, SystemClock(), options, prepared)
-    freeze_imports()
 
 
 def _gathered(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:

@@ -29,8 +29,10 @@ from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs._timestamps import milliseconds_sql
 from odradek.spark_jobs._writing import effectively_once as once
+from odradek.spark_jobs._writing.aborting import abort_write
 from odradek.spark_jobs._writing.producer import ProduceError
 from odradek.spark_jobs._writing.sink import write_once
+from odradek.spark_jobs._writing.unfinished import new_token
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.tables._progress import log_edges, read_ranges, retained
@@ -98,10 +100,16 @@ class DeadLetterTopic:
         letters = (
             rejected.repartition(1).sortWithinPartitions(*_ORIGIN).select("key", "value", headers.alias("headers"))
         )
-        sent = letters.mapInArrow(functools.partial(_send, options, place), "failure string")
+        token = new_token()
+        sent = letters.mapInArrow(functools.partial(_send, options, place, token), "failure string")
         # The leaders learn of a raised limit a moment later. A failed attempt has aborted its transaction.
         for attempts_left in reversed(range(_ATTEMPTS if limit < largest + _OVERHEAD_BYTES else 1)):
-            if not (failures := sent.select("failure").collect()):
+            try:
+                failures = sent.select("failure").collect()
+            except BaseException:  # the task may have been killed
+                abort_write(options, [token])
+                raise
+            if not failures:
                 return
             if not attempts_left or ErrorCode.MESSAGE_TOO_LARGE.name not in failures[0][0]:
                 raise self._error(failures[0][0])
@@ -155,7 +163,7 @@ def _identity(*origin: Any) -> Any:
     return f.struct(f.array(*origin).alias("origin"), f.xxhash64("key", "value").alias("digest")).alias("_identity")
 
 
-def _send(options: WriteOptions, place: once.Place, batches: Iterator[Any]) -> Iterator[Any]:
+def _send(options: WriteOptions, place: once.Place, token: str, batches: Iterator[Any]) -> Iterator[Any]:
     """Runs on an executor. Yields the reason for a failure as a row, so that the job can report it without a trace."""
     import pyarrow as pa
 
@@ -165,7 +173,7 @@ def _send(options: WriteOptions, place: once.Place, batches: Iterator[Any]) -> I
             task(),
             options.client.open(options.bootstrap_servers, options.client_id, options.security, clock) as client,
         ):
-            prepared = write_once(options, client, clock, place, batches).prepared
+            prepared = write_once(options, client, clock, place, batches, token).prepared
             assert prepared is not None
             once.commit(client, clock, options, [prepared])
     except _FAILURES as error:

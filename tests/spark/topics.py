@@ -8,6 +8,8 @@ from typing import Any
 from confluent_kafka import KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
+from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
 from tests.support.batches import iter_batches
 from tests.support.cluster import Cluster
 
@@ -23,6 +25,18 @@ def delete_records(cluster, topic, partition, before):
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     for future in admin.delete_records([TopicPartition(topic, partition, before)]).values():
         future.result(60)
+
+
+def open_on(client, topic):
+    """The sorted transactional ids whose open transactions include a topic."""
+    found = []
+    for broker in client.brokers():
+        listed = client.call_broker(broker, ListTransactionsRequest(state_filters=["Ongoing"])).transaction_states
+        request = DescribeTransactionsRequest(transactional_ids=[each.transactional_id for each in listed])
+        for state in client.call_broker(broker, request).transaction_states:
+            if state.transaction_state == "Ongoing" and any(each.topic == topic for each in state.topics):
+                found.append(state.transactional_id)
+    return sorted(found)
 
 
 def remove_from_checkpoint(checkpoint, log, batch):

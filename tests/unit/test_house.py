@@ -134,6 +134,7 @@ CHANCE = {
     "odradek/pytest_plugin.py": 1,
     "odradek/supervisor.py": 2,
     "odradek/cli/_services/dev.py": 1,
+    "spark_jobs/_writing/unfinished.py": 1,  # the token of a write
     # What nobody may foresee, whatever is handed in.
     "network/sasl/nonces.py": 2,
 }

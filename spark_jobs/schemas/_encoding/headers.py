@@ -7,7 +7,7 @@ from pyspark.sql import functions as f
 from pyspark.sql.types import BinaryType, StructType
 
 from odradek.schemas._identity import HEADER_NAMES
-from odradek.spark_jobs._writing.sink import _is_headers
+from odradek.spark_jobs._writing.columns import is_headers
 
 
 def without_schema_header(frame: DataFrame, column: str, target: str, subject: str | None) -> DataFrame:
@@ -15,7 +15,7 @@ def without_schema_header(frame: DataFrame, column: str, target: str, subject: s
     schema = frame.schema
     headers = next((each for each in schema if each.name.lower() == "headers" and each.name != column), None)
     part = encoded_part(schema, column, target, subject)
-    if headers is None or part is None or not _is_headers(headers.dataType):
+    if headers is None or part is None or not is_headers(headers.dataType):
         return frame
     kept = f.filter(headers.name, lambda each: ~each["key"].eqNullSafe(HEADER_NAMES[part]))
     return frame.withColumn(headers.name, kept)

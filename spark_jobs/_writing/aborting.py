@@ -1,0 +1,32 @@
+"""What the driver does about a write that has failed or was stopped."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from odradek.client.transaction import TransactionError
+from odradek.network.client.connection_pool import UnsupportedVersion
+from odradek.network.protocol.errors import ApiError
+from odradek.spark_jobs._settings.write_options import WriteOptions
+from odradek.spark_jobs._writing import effectively_once as once
+from odradek.spark_jobs._writing.claims import abort_claimed
+from odradek.spark_jobs._writing.outages import ABORT_MS, can_abort, warn_of_open_transactions
+from odradek.spark_jobs.option_table import OptionError
+from odradek.timer.clock import SystemClock
+
+
+def abort_write(options: WriteOptions, tokens: Collection[str], reported: Sequence[once.Prepared] = ()) -> None:
+    """Abort the transactions that tasks have reported or claimed. Warns if some may stay open."""
+    clock = SystemClock()
+    names = [each.place.transactional_id for each in reported if each.topic is not None]
+    try:
+        with options.client.open(options.bootstrap_servers, options.client_id, options.security, clock) as client:
+            if not can_abort(client, names):
+                return
+            once.abort(client, clock, options, reported)
+            if tokens:
+                abort_claimed(client, clock, tokens, ABORT_MS)
+            else:
+                warn_of_open_transactions([], "another query has the same sink options; give each a checkpointLocation")
+    except (TransactionError, ApiError, UnsupportedVersion, OptionError, OSError) as error:
+        warn_of_open_transactions([], error)

@@ -1,0 +1,189 @@
+"""What becomes of the transactions of a write that ends early, task by task as Spark would run them."""
+
+import pickle
+import uuid
+from types import SimpleNamespace
+
+import pyarrow as pa
+import pytest
+from click.testing import CliRunner
+from pyspark import TaskContext
+from pyspark.sql.types import StringType, StructType
+
+from odradek.cli.main import odradek
+from odradek.client.transaction import TransactionError, TransactionFencedError
+from odradek.spark_jobs._writing import sink
+from odradek.spark_jobs._writing.effectively_once import BATCH_ID, QUERY_ID
+from odradek.spark_jobs._writing.sink import OdradekStreamWriter, OdradekWriter
+from tests.contract.test_spark_sink import Query
+from tests.spark.topics import open_on
+from tests.support.polling import eventually
+
+SCHEMA = StructType().add("value", StringType())
+
+
+class Driver:
+    """An application with one query. Like Spark, it gives the tasks a copy of a writer."""
+
+    def __init__(self, query, monkeypatch, directory, is_stream):
+        self.query, self._monkeypatch, self._is_stream = query, monkeypatch, is_stream
+        self._directory, self.id = directory, query.topic
+        self.options = {
+            "kafka.bootstrap.servers": query.cluster.bootstrap,
+            "topic": query.topic,
+            "odradek.delivery": "effectively-once",
+        }
+
+    def _writer(self):
+        self._monkeypatch.setenv("SPARK_LOCAL_DIRS", str(self._directory))
+        return OdradekStreamWriter(self.options, SCHEMA) if self._is_stream else OdradekWriter(self.options, SCHEMA, 0)
+
+    def plan(self):
+        self._pickled = pickle.dumps(self._writer())
+        return self
+
+    def task(self, number, values):
+        properties = {QUERY_ID: self.id, BATCH_ID: "0"}
+        context = SimpleNamespace(getLocalProperty=properties.get, partitionId=lambda: number)
+        self._monkeypatch.setattr(TaskContext, "get", lambda: context)
+        return pickle.loads(self._pickled).write(pa.RecordBatch.from_pydict({"value": [each]}) for each in values)
+
+    def _end(self, how, messages):
+        if self._is_stream:
+            getattr(self._writer(), how)(list(messages), 0)
+        else:
+            getattr(pickle.loads(self._pickled), how)(list(messages))
+
+    def commit(self, *messages):
+        self._end("commit", messages)
+
+    def abort(self, *messages):
+        self._end("abort", messages)
+
+
+@pytest.fixture
+def query(cluster):
+    with cluster.client() as client:
+        yield Query(cluster, client)
+
+
+@pytest.fixture
+def drivers(query, monkeypatch, tmp_path):
+    monkeypatch.setattr(sink, "GATHER_BATCHES", 1)
+
+    def new(is_stream=True, application=None):
+        (directory := tmp_path / (application or uuid.uuid4().hex)).mkdir(exist_ok=True)
+        return Driver(query, monkeypatch, directory, is_stream).plan()
+
+    return new
+
+
+def still_open(query):
+    return open_on(query.client, query.topic)
+
+
+def assert_seen(query, values):
+    eventually(lambda: query.seen() == sorted(values))
+    assert still_open(query) == []
+
+
+@pytest.mark.parametrize("is_stream", [True, False], ids=["stream", "batch"])
+def test_tasks_that_have_not_reported_are_aborted(query, drivers, is_stream):
+    driver = drivers(is_stream)
+    driver.task(0, "a")
+    driver.task(1, "b")
+    assert len(still_open(query)) == 2
+    driver.abort(None, None, None)
+    assert still_open(query) == []
+    driver.plan()
+    driver.commit(driver.task(0, "a"), driver.task(1, "b"), driver.task(2, "c"))
+    assert_seen(query, "abc")
+
+
+def test_a_committed_task_stays_committed(query, drivers):
+    driver = drivers()
+    first, _ = driver.task(0, "a"), driver.task(1, "b")
+    query.commit_only(first.prepared)
+    driver.abort(first, None)
+    assert_seen(query, "a")
+    driver.plan()
+    driver.commit(driver.task(0, "a"), driver.task(1, "b"))
+    assert_seen(query, "ab")
+
+
+def test_a_newer_run_is_left_alone(query, drivers):
+    old, new = drivers(), drivers()
+    reported = old.task(0, "a")
+    old.task(1, "b")
+    old.task(2, "c")
+    taken = [new.task(0, "a"), new.task(1, "b")]
+    old.abort(reported, None, None)
+    assert still_open(query) == [f"odradek-{query.topic}-{number}" for number in (0, 1)]
+    with pytest.raises(TransactionError, match="the write has failed or was stopped"):
+        old.task(1, "b")
+    new.commit(*taken, new.task(2, "c"))
+    assert_seen(query, "abc")
+
+
+def test_a_newer_run_that_has_made_no_claim_is_left_alone(query, drivers):
+    """As one of an earlier release, or one that takes the id between the driver's search and its abort."""
+    old = drivers()
+    old.task(0, "a")
+    taken = query.task(0, "a")
+    old.abort(None)
+    query.commit(taken)
+    assert_seen(query, "a")
+
+
+def test_a_task_that_outlives_the_abort_sends_nothing_more(query, drivers):
+    driver = drivers()
+
+    def values():
+        yield "a"
+        driver.abort(None)
+        assert still_open(query) == []
+        yield "b"
+
+    with pytest.raises(TransactionError, match="the write has failed or was stopped"):
+        driver.task(0, values())
+    assert still_open(query) == []
+    assert "b" not in query.seen("read_uncommitted")
+
+
+def test_a_query_with_the_same_options_is_left_alone(query, drivers, caplog):
+    failing, healthy = drivers(application="one"), drivers(application="one")
+    failing.id += "-other"
+    written = healthy.task(0, "a")
+    failing.abort(None)
+    assert "give each a checkpointLocation" in caplog.text
+    healthy.commit(written)
+    assert_seen(query, "a")
+
+
+def test_the_command_frees_the_consumers_and_fails_a_live_run(query, drivers):
+    def fence(prefix, *more):
+        arguments = ["transactions", "fence", "-b", query.cluster.bootstrap, "--prefix", prefix, *more]
+        done = CliRunner().invoke(odradek, arguments, catch_exceptions=False)
+        assert done.exit_code == 0, done.output
+        return f"odradek-{query.topic}-0" in done.output
+
+    driver = drivers()
+    written = driver.task(0, "a")
+    assert not fence("other-", "--topic", query.topic)
+    assert not fence("odradek-", "--topic", f"{query.topic}-other")
+    assert fence(f"odradek-{query.topic}-", "--dry-run")
+    assert len(still_open(query)) == 1
+    assert fence("odradek-", "--topic", query.topic)
+    assert still_open(query) == []
+    with pytest.raises(TransactionFencedError):
+        driver.commit(written)
+
+    def values():
+        yield "a"
+        assert fence("odradek-", "--topic", query.topic)
+        yield "b"
+
+    with pytest.raises(Exception, match=r"FENCED|INVALID_PRODUCER_EPOCH"):
+        driver.plan().task(0, values())
+    driver.commit(driver.plan().task(0, "ab"))
+    assert_seen(query, "ab")
