@@ -121,7 +121,7 @@ $(SUITES): $(VENV)/.test
 	$(PYTEST) tests/$@
 
 spark-versions: $(VENV)/.test
-	ODRADEK_TEST_ALL_SPARKS=1 $(BIN)/python -m pytest tests/spark/test_releases.py tests/spark/test_limits.py
+	ODRADEK_TEST_ALL_SPARKS=1 $(BIN)/python -m pytest tests/spark/test_releases.py tests/spark/test_limits.py tests/spark/test_endings.py
 
 dependencies: $(VENV)/.test
 	$(BIN)/python -m tests.dependencies $(RESOLUTIONS)

@@ -15,7 +15,7 @@ from pyspark.sql.types import StructType
 from odradek.spark_jobs._garbage import freeze_imports
 from odradek.spark_jobs._reading.pushdown import FilteredReader
 from odradek.spark_jobs._reading.row_filter import RowFilter
-from odradek.spark_jobs._reading.tasks import spark_schema
+from odradek.spark_jobs._reading.tasks import check_columns, spark_schema
 from odradek.spark_jobs._settings.options import Subscription, flag, positive, read_columns, subscription
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, InputPartition
 from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read
@@ -96,6 +96,7 @@ class SegmentsDataSource(DataSource):
     def reader(self, schema: StructType) -> DataSourceReader:
         freeze_imports()
         _check_read(self.options, FORMAT)
+        check_columns(schema, SegmentOptions.parse(self.options).columns)
         return SegmentsReader(dict(self.options))
 
 

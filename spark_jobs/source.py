@@ -7,21 +7,18 @@ environment that was not activated.
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import logging
-import os
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from pyspark.sql.types import StructType
 
-from odradek.spark_jobs._archives import archive_among, own_archive
 from odradek.spark_jobs._garbage import freeze_imports
 from odradek.spark_jobs._reading.refused import RefusedStream
-from odradek.spark_jobs._reading.tasks import spark_schema
-from odradek.spark_jobs._settings.options import ReadOptions
+from odradek.spark_jobs._reading.tasks import check_columns, spark_schema
+from odradek.spark_jobs._settings.options import ReadOptions, columns_of
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, register_source, require_pushdown
 from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read, check_names, ignored_options
 
@@ -60,6 +57,7 @@ class OdradekDataSource(DataSource):
 
         freeze_imports()
         _check_read(self.options, FORMAT)
+        check_columns(schema, columns_of(self.options))
         return OdradekReader(dict(self.options))
 
     def streamReader(self, schema: StructType) -> Any:
@@ -68,6 +66,7 @@ class OdradekDataSource(DataSource):
 
             freeze_imports()
             _check_read(self.options, FORMAT)
+            check_columns(schema, columns_of(self.options))
             return OdradekStreamReader(dict(self.options))
         except Exception as error:
             if not _is_stream_runner():
@@ -121,14 +120,20 @@ def register(spark: SparkSession, *, pushdown: bool = False) -> None:
     On a local master without a configured interpreter, they then run with the driver's Python.
     ``pushdown`` also turns Spark's filter pushdown on, for the reads that set the option ``odradek.single.query``.
     """
-    from odradek.spark_jobs._pyspark.interpreter import has_default_python, replace_found_source, use_drivers_python
+    from odradek.spark_jobs._pyspark.column_checks import check_columns_at_once
+    from odradek.spark_jobs._pyspark.interpreter import replace_found_source, use_drivers_python
+    from odradek.spark_jobs._pyspark.jvm_log import hide_replacement_warning
+    from odradek.spark_jobs._pyspark.py_files import archive_on_python_path
     from odradek.spark_jobs._pyspark.save_mode import append_by_default
+    from odradek.spark_jobs._pyspark.stopped_writes import abort_stopped_writes
     from odradek.spark_jobs._pyspark.stream_start import check_streams_at_start
     from odradek.spark_jobs._pyspark.threads import activated, write_from_any_thread
     from odradek.spark_jobs.segments import SegmentsDataSource
 
     use_drivers_python()
     append_by_default(FORMAT)
+    abort_stopped_writes()
+    check_columns_at_once()
     check_streams_at_start()
     write_from_any_thread()
     sources = (OdradekDataSource, SegmentsDataSource)
@@ -137,39 +142,14 @@ def register(spark: SparkSession, *, pushdown: bool = False) -> None:
         for source in sources:
             register_source(spark, source)
     else:
-        archive = own_archive() or archive_among(_py_files(context))
-        with activated(spark), _on_python_path(context, archive):
+        hide_replacement_warning(spark)
+        with activated(spark), archive_on_python_path(context) as has_archive:
             for source in sources:
-                if not register_source(spark, source) and (archive is not None or has_default_python(context)):
-                    replace_found_source(spark, source)
+                if not register_source(spark, source):
+                    replace_found_source(spark, source, has_archive=has_archive)
     if pushdown:
         require_pushdown("register(pushdown=True)")
         spark.conf.set(PUSHDOWN, "true")
-
-
-def _py_files(context: Any) -> list[str]:
-    """The driver's copies of the archives that Spark sends to the executors."""
-    from pyspark import SparkFiles
-
-    return [SparkFiles.get(name) for name in context._python_includes]
-
-
-@contextlib.contextmanager
-def _on_python_path(context: Any, archive: str | None) -> Iterator[None]:
-    """A source that is registered in the block has the zip, if there is one, on its ``PYTHONPATH``.
-
-    The process that plans a stream looks for ``--py-files`` in a subdirectory, "streaming_job", that never has them.
-    """
-    if archive is None:
-        yield
-        return
-    before = context.environment
-    path = os.pathsep.join(filter(None, [before.get("PYTHONPATH"), os.path.abspath(archive)]))
-    context.environment = {**before, "PYTHONPATH": path}
-    try:
-        yield
-    finally:
-        context.environment = before
 
 
 __all__ = ["FORMAT", "OdradekDataSource", "OptionError", "register"]

@@ -31,7 +31,7 @@ SPECIAL = {
     "macos": ({"PYTHONPATH": str(ROOT / "tests" / "macos")}, ["-m", "portable"]),
     "spark-versions": (
         {"ODRADEK_TEST_ALL_SPARKS": "1"},
-        ["--dist", "loadgroup", "tests/spark/test_releases.py", "tests/spark/test_limits.py"],
+        ["--dist", "loadgroup", *(f"tests/spark/test_{name}.py" for name in ("releases", "limits", "endings"))],
     ),
     "spark-tables": ({}, [f"tests/spark/{name}.py" for name in _TABLE_FILES]),
     "migration": ({}, ["tests/docker/migration.py"]),

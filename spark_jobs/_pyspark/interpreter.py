@@ -6,39 +6,42 @@ stores an interpreter with each function that it hands to the JVM, so the user's
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import os
 import sys
+from collections.abc import Iterator
 from typing import Any
 
 from pyspark.sql import udf
 
+from odradek.spark_jobs._pyspark.patching import Call, Patch
+
+_PATCH = Patch("interpreter", "Set PYSPARK_PYTHON to a Python that has Odradek.")
 _SPARKS_DEFAULT = "python3"
 
 
 @functools.cache
 def use_drivers_python() -> None:
     """Apply to the classic PySpark sessions of this process. A Spark Connect server chooses its own interpreter."""
-    wrap = udf._wrap_function
-
-    @functools.wraps(wrap)
-    def wrap_with_python(sc: Any, func: Any, *more: Any, **options: Any) -> Any:
-        context: Any = _WithPython(sc) if _is_ours(func) and has_default_python(sc) else sc
-        return wrap(context, func, *more, **options)
-
-    udf._wrap_function = wrap_with_python
+    _PATCH.wrap(udf, "_wrap_function", _with_drivers_python)
 
 
-def replace_found_source(spark: Any, source: type[Any]) -> None:
+def _with_drivers_python(call: Call) -> Iterator[None]:
+    context, function, *_ = call.arguments
+    if _is_ours(function) and has_default_python(context):
+        call.arguments[0] = _WithPython(context)
+    yield
+
+
+def replace_found_source(spark: Any, source: type[Any], *, has_archive: bool) -> None:
     """Replace a source that Spark has found by itself, and refuses to register again.
 
     The found one has neither the driver's Python nor the archives of `--py-files`. The entry is changed in place,
     because every session shares it, including the copy in which a stream runs.
     """
-    from py4j.protocol import Py4JError
-
-    with contextlib.suppress(Py4JError):  # a vendor's build may keep it elsewhere; the found source then stays
+    with _PATCH.guard():
+        if not has_archive and not has_default_python(spark.sparkContext):
+            return
         found = spark._jsparkSession.sessionState().dataSourceManager().lookupDataSource(source.name())
         field = found.getClass().getDeclaredField("dataSourceCls")
         field.setAccessible(True)

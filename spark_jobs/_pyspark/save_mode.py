@@ -7,33 +7,25 @@ mode is set where PySpark's writer hands over to Spark, for this format only.
 from __future__ import annotations
 
 import functools
-from typing import Any
+from collections.abc import Iterator
 
 from pyspark.sql.readwriter import DataFrameWriter
 
-_MARK = "_odradek_appends"
+from odradek.spark_jobs._pyspark.builders import Builder
+from odradek.spark_jobs._pyspark.patching import Call, Patch
+
+_PATCH = Patch("save mode", 'Writes to the format odradek need mode("append").')
 
 
+@functools.cache
 def append_by_default(format_name: str) -> None:
     """Let the classic PySpark writer of this process append to the format when no mode is named."""
-    save = DataFrameWriter.save
-    if getattr(save, _MARK, False):
-        return
 
-    @functools.wraps(save)
-    def append_or_save(
-        writer: Any,
-        path: str | None = None,
-        format: str | None = None,
-        mode: str | None = None,
-        partitionBy: Any = None,
-        **options: Any,
-    ) -> None:
-        chosen = getattr(writer, "_jwrite", None)
-        if mode is None and chosen is not None and (format or chosen.source()) == format_name:
-            is_default = chosen.curmode().name() == "ErrorIfExists"
-            mode = "append" if is_default else None
-        save(writer, path, format, mode, partitionBy, **options)
+    def appending(call: Call) -> Iterator[None]:
+        writer = Builder(call)
+        is_open = call.argument("mode") is None and writer.format() == format_name
+        if is_open and writer.setting("curmode").name() == "ErrorIfExists":
+            writer.python.mode("append")
+        yield
 
-    setattr(append_or_save, _MARK, True)
-    DataFrameWriter.save = append_or_save  # type: ignore[method-assign, assignment]
+    _PATCH.wrap(DataFrameWriter, "save", appending)

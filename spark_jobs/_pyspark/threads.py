@@ -9,37 +9,41 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 from pyspark.sql.readwriter import DataFrameWriter
 from pyspark.sql.streaming.readwriter import DataStreamWriter
 
+from odradek.spark_jobs._pyspark.patching import Call, Patch
+
+_PATCH = Patch("threads", "Register and write to Odradek's formats in the thread that created the session.")
+
 
 @functools.cache
 def write_from_any_thread() -> None:
     """Make the classic PySpark writers of this process activate their session."""
-    DataFrameWriter.save = _in_session(DataFrameWriter.save)  # type: ignore[method-assign]
-    DataStreamWriter.start = _in_session(DataStreamWriter.start)  # type: ignore[method-assign]
+    _PATCH.wrap(DataFrameWriter, "save", _in_session)
+    _PATCH.wrap(DataStreamWriter, "start", _in_session)
 
 
 @contextlib.contextmanager
 def activated(spark: Any) -> Iterator[None]:
     """The classic session is this thread's active one in the block, and afterwards too if the thread had none."""
-    sessions = getattr(spark._jvm, "org.apache.spark.sql.SparkSession")
-    before = sessions.getActiveSession()
-    sessions.setActiveSession(spark._jsparkSession)
+    before = None
+    with _PATCH.guard():
+        sessions = getattr(spark._jvm, "org.apache.spark.sql.SparkSession")
+        before = sessions.getActiveSession()
+        sessions.setActiveSession(spark._jsparkSession)
     try:
         yield
     finally:
-        if before.isDefined():
-            sessions.setActiveSession(before.get())
+        with _PATCH.guard():
+            if before is not None and before.isDefined():
+                sessions.setActiveSession(before.get())
 
 
-def _in_session(method: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(method)
-    def call(writer: Any, *arguments: Any, **options: Any) -> Any:
-        with activated(writer._spark):
-            return method(writer, *arguments, **options)
-
-    return call
+def _in_session(call: Call) -> Iterator[None]:
+    writer = call.arguments[0]
+    with activated(writer._spark):
+        yield

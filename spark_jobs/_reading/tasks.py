@@ -23,6 +23,7 @@ from odradek.spark_jobs._reading.packing import packed, unpacked
 from odradek.spark_jobs._settings.contact import Contact
 from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.compat import InputPartition
+from odradek.spark_jobs.option_table import OptionError
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -52,6 +53,16 @@ _TYPES = {
 def spark_schema(columns: Sequence[str]) -> StructType:
     """Spark's types of the named columns; all nullable."""
     return StructType([StructField(name, _TYPES[name]) for name in columns])
+
+
+def check_columns(schema: StructType, columns: Sequence[str]) -> None:
+    """Raise OptionError unless a schema that the user has given has these columns. Nullability does not count."""
+    given, own = schema.simpleString(), spark_schema(columns).simpleString()
+    if given != own:
+        raise OptionError(
+            f"the format has the fixed schema {own}, and cannot read {given}. Remove schema(...), and use select, "
+            "cast or the option columns"
+        )
 
 
 class RangePartition(InputPartition):

@@ -356,6 +356,12 @@ def read_columns(given: Mapping[str, str], include_headers: bool) -> tuple[str, 
     return tuple(dict.fromkeys(by_name[name] for name in wanted))
 
 
+def columns_of(options: Mapping[str, str]) -> tuple[str, ...]:
+    """The columns of a read with these options. Raises OptionError."""
+    given = {name.lower(): value for name, value in options.items()}
+    return read_columns(given, flag(given, "includeHeaders", False))
+
+
 def flag(given: Mapping[str, str], name: str, default: bool) -> bool:
     """A true or false of lower-cased options. Raises OptionError."""
     text = given.get(name.lower())

@@ -64,7 +64,7 @@ ORDERS = {
     """,
     "spark_jobs": """
         _archives _libraries _garbage _timestamps locations _options option_table compat _loops worker decode encode
-        _settings _pyspark _offsets _kept_clients cluster fetcher _remote _reading _writing segments source lag
+        _settings _offsets _kept_clients cluster fetcher _remote _reading _writing _pyspark segments source lag
         lag_metrics package schemas _driver mirror tables jobs history daemon
     """,
     "odradek.cli": """
@@ -94,12 +94,12 @@ PRIVATE = {
     *(f"odradek/{path}: os._exit" for path in ("__main__.py", "dev/_template/serving.py")),
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
     "spark_jobs/_driver/executors.py: context._temp_dir",  # nor to a directory that ends with the application
-    "spark_jobs/source.py: context._python_includes",  # nor to the archives that it sends to the executors
-    # Nor to a stream's output mode, trigger and plan.
-    *(
-        f"spark_jobs/_pyspark/stream_start.py: {name}"
-        for name in ("writer._jwrite", "writer._spark", "writer._spark._jvm")
-    ),
+    "spark_jobs/_pyspark/py_files.py: context._python_includes",  # nor to the archives that it sends to the executors
+    # Nor to the settings of a reader or writer, such as a stream's output mode, trigger and plan.
+    *(f"spark_jobs/_pyspark/builders.py: python.{name}" for name in ("_jreader", "_jwrite")),
+    *(f"spark_jobs/_pyspark/stream_start.py: writer.python.{name}" for name in ("_spark", "_spark._jvm")),
+    "spark_jobs/_pyspark/column_checks.py: writer.python._df",
+    "spark_jobs/_pyspark/jvm_log.py: spark._jvm",  # nor to the JVM's loggers
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
     "spark_jobs/_pyspark/interrupts.py: context._jvm",  # nor to the interrupt of a query's thread
     # Nor can it activate the session of a writer in another thread.
@@ -126,6 +126,7 @@ THREADS = {
     "log/management/log_dir_loading.py": 2,
     "odradek/_registry/server.py": 1,  # the blocking client's calls, off the event loop
     "odradek/_calls/waiting.py": 1,  # the same for a user's event loop
+    "spark_jobs/_pyspark/stopped_writes.py": 1,  # waits in the JVM for the end of a user's query
 }
 
 CHANCE = {
