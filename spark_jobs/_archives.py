@@ -18,7 +18,7 @@ def archive_among(paths: Iterable[str]) -> str | None:
     """The first of these files that is a zip with Odradek."""
     for path in paths:
         try:
-            if zipimporter(path).find_spec("pyspark_odradek") is not None:
+            if getattr(zipimporter(path).find_spec("odradek"), "loader", None) is not None:  # not a mere directory
                 return path
         except ZipImportError:
             continue

@@ -14,7 +14,8 @@ import click
 
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.isolation import committed_by_default
-from odradek.spark_jobs._driver.session import Files, _set_log_level, is_connect, say
+from odradek.spark_jobs._driver.session import Files, is_connect, say
+from odradek.spark_jobs._pyspark.jvm_log import mute
 from odradek.spark_jobs._settings.options import LATEST, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata, DataLossError, SubscriptionError
 from odradek.spark_jobs.option_table import OptionError
@@ -49,8 +50,8 @@ class _Counting:
         self._location = location
         self.totals: Counter[str] = Counter()
         self.error: click.ClickException | None = None
-        self.log_level: str | None = None
-        """The level to restore when the query has ended."""
+        self.unmute: Callable[[], None] | None = None
+        """Restores the log when the query has ended."""
 
     def __call__(self, frame: Any, batch_id: int) -> None:
         try:
@@ -60,7 +61,7 @@ class _Counting:
             if is_connect(frame.sparkSession):
                 Files(frame.sparkSession, self._location).write(_ERROR, error.message)
             else:  # Spark would log a hundred lines of stack traces before the message
-                self.log_level = _set_log_level(frame.sparkSession, _STREAMING_LOGGER, "OFF")
+                self.unmute = mute(frame.sparkSession, _STREAMING_LOGGER)
             raise
         self.totals.update({"batches": 1, **counts})
         say_counts(batch_id, counts)
@@ -118,8 +119,8 @@ def _run_query(
             raise click.ClickException(checkpoint.files.read(failure)) from None
         raise
     finally:
-        if counting.log_level is not None:
-            _set_log_level(spark, _STREAMING_LOGGER, counting.log_level)
+        if counting.unmute is not None:
+            counting.unmute()
     if is_connect(spark) and checkpoint.files.exists(report):
         return Counter(json.loads(checkpoint.files.read(report)))
     return counting.totals

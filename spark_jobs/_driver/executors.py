@@ -1,4 +1,4 @@
-"""Prepares a cluster's executors for a job: sends them Odradek if they lack it, and checks their Python.
+"""Prepares a cluster's executors for a job: sends them a spare Odradek, and checks their Python.
 
 A task that fails for such a reason would do so four times, and Spark would log each with hundreds of lines.
 """
@@ -6,8 +6,8 @@ A task that fails for such a reason would do so four times, and Spark would log 
 from __future__ import annotations
 
 import re
-import shutil
 import sys
+import zipfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
@@ -31,6 +31,16 @@ _MODULES = {
 }
 """What every run of a job imports on the executors. A job that is not listed runs no Python there."""
 
+_SPARE = "spare"
+_CHOOSER = f"""\
+# Imports an installed Odradek, or else the one in this zip. Spark has put the zip before all installed packages.
+import importlib, os, sys
+
+archive = os.path.dirname(__file__)
+sys.path[:] = [each for each in sys.path if each != archive] + [os.path.join(archive, {_SPARE!r})]
+del sys.modules["odradek"]
+importlib.import_module("odradek")
+"""
 _MAX_TASKS = 64
 _PYTHON = f"Python {sys.version_info.major}.{sys.version_info.minor}"
 _CHOOSE = f"Install {_PYTHON} at the same path on the driver and every executor, and set PYSPARK_PYTHON to that path"
@@ -53,11 +63,12 @@ def uses_executors(job: str) -> bool:
 
 def prepare_executors(context: Any, job: str) -> list[str]:
     """Returns what to tell the user. Raises click.ClickException, or Spark's error if no Python runs there."""
+    from odradek.spark_jobs._pyspark.py_files import sent_archive
+
     notes = []
-    reports = _reports(context, _MODULES[job])
-    if any(each["version"] is None for each in reports):
+    if sent_archive(context) is None:  # whatever the present executors have, others may start later
         context.addPyFile(_zip(Path(context._temp_dir)))
-        reports = _reports(context, _MODULES[job])
+    reports = _reports(context, _MODULES[job])
     for each in reports:
         if each["missing"]:
             packages = [FOR_RECORDS.get(module, module) for module in each["missing"]]
@@ -79,9 +90,11 @@ def _zip(directory: Path) -> str:
     """Spark refuses a second file of the same name, so this one has a name that users do not give theirs."""
     target = directory / f"odradek-{VERSION}-job.zip"
     if (archive := own_archive()) is None:
-        build_zip(target)
-    else:
-        shutil.copyfile(archive, target)
+        build_zip(Path(archive := str(directory / "odradek.zip")))
+    with zipfile.ZipFile(archive) as whole, zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED) as spare:
+        spare.writestr("odradek.py", _CHOOSER)
+        for name in whole.namelist():
+            spare.writestr(f"{_SPARE}/{name}", whole.read(name))
     return str(target)
 
 

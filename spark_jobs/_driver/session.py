@@ -35,11 +35,8 @@ _TASK_FAILURES = "org.apache.spark.scheduler.TaskSetManager"
 SHORT_LIVED = {"spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "spark.ui.enabled": "false"}
 # PySpark would tell the JVM the Python line of every operation on a column, in several calls each.
 _NO_CALL_SITES = {"spark.python.sql.dataFrameDebugging.enabled": "false"}
-# They warn when a format of an installed wheel is registered again, and when a MERGE releases its source.
-_NEEDLESS_WARNINGS = (
-    "org.apache.spark.sql.execution.datasources.DataSourceManager",
-    "org.apache.spark.rdd.MapPartitionsRDD",
-)
+# It warns when a MERGE releases its source.
+_NEEDLESS_WARNINGS = "org.apache.spark.rdd.MapPartitionsRDD"
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -214,6 +211,7 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
     from pyspark.sql import SparkSession
 
     from odradek.spark_jobs._pyspark.interpreter import is_local
+    from odradek.spark_jobs._pyspark.jvm_log import hide_warnings, mute
     from odradek.spark_jobs.source import register
 
     remote = remote_url(master)
@@ -244,29 +242,16 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
         raise click.ClickException(f"cannot start Spark: {error}") from None
     spark.conf.set("spark.sql.session.timeZone", "UTC")
     if is_own and not is_connect(spark):
-        for logger in _NEEDLESS_WARNINGS:
-            if _log_level(spark, logger) in ("INFO", "WARN"):  # by default it is INFO, and the console filters that
-                _set_log_level(spark, logger, "ERROR")
+        hide_warnings(spark, _NEEDLESS_WARNINGS)
     if is_new and uses_executors(name) and not is_connect(spark) and not is_local(spark.sparkContext):
-        level = _set_log_level(spark, _TASK_FAILURES, "OFF")
+        unmute = mute(spark, _TASK_FAILURES)
         try:
             for note in prepare_executors(spark.sparkContext, name):
                 say(note)
         finally:
-            _set_log_level(spark, _TASK_FAILURES, level)
+            unmute()
     register(spark)
     return spark
-
-
-def _log_level(spark: Any, logger: str) -> str:
-    return str(getattr(spark._jvm, "org.apache.logging.log4j.LogManager").getLogger(logger).getLevel().name())
-
-
-def _set_log_level(spark: Any, logger: str, level: str) -> str:
-    """Set the level of a logger of the JVM and those below it, and return the previous one."""
-    before = _log_level(spark, logger)
-    getattr(spark._jvm, "org.apache.logging.log4j.core.config.Configurator").setLevel(logger, level)
-    return before
 
 
 def remote_url(master: str | None) -> str | None:

@@ -123,6 +123,30 @@ def test_job(terminal, job):
     done = terminal.run(COMMANDS[job])
     assert RESULTS[job](terminal, done.stdout), done.stdout
     assert [len(each) for each in terminal.zips()] == ([] if job == "reassignment-plan" else [1, 1])
+    assert "INFO TaskSetManager" not in done.stderr
+
+
+def test_only_the_first_executor_has_odradek(terminal, tmp_path):
+    """The check has one task, so it misses the other executor like one that starts later."""
+    (python := tmp_path / "python").write_text(
+        f'#!/bin/sh\ncase $PWD in */work/app-*) ln -sT "$PWD" {tmp_path}/first 2>/dev/null\n'
+        f'[ "$(readlink {tmp_path}/first)" = "$PWD" ] || '
+        f'{{ touch {tmp_path}/second; exec {terminal.spark.python} "$@"; }}\n'
+        f'esac\nexec {sys.executable} "$@"\n'
+    )
+    python.chmod(0o755)
+    done = terminal.run(f"{COMMANDS['topic-report']} --conf spark.default.parallelism=1", PYSPARK_PYTHON=str(python))
+    assert "records=30" in done.stdout
+    assert (tmp_path / "second").exists()
+    assert "Traceback" not in done.stderr
+
+
+def test_a_lost_executor_leaves_no_open_transaction(terminal):
+    terminal.brokers.create_topic("lost")
+    program = ROOT / "tests" / "spark" / "lost_executor.py"
+    python = dict.fromkeys(("PYSPARK_PYTHON", "PYSPARK_DRIVER_PYTHON"), sys.executable)
+    done = terminal.run(f"spark-submit --conf spark.task.maxFailures=1 {program} lost", **python, PYTHONPATH=str(ROOT))
+    assert json.loads(done.stdout.splitlines()[-1]) == {"before": ["odradek-lost-0"], "has failed": True, "after": []}
 
 
 def test_deployment(terminal):
@@ -147,7 +171,7 @@ def test_the_file_of_a_streaming_job_is_submitted(terminal):
 
 
 def test_the_jaas_files_of_the_driver_and_the_executors(terminal, secured):  # noqa: F811
-    """These executors have Odradek installed, and get no zip."""
+    """These executors have Odradek installed."""
     options = secured.options("bob")
     for name in ("driver.conf", "executor.conf"):
         (terminal.directory / name).write_text(f"KafkaClient {{ {options['kafka.sasl.jaas.config']} }};")
@@ -161,7 +185,6 @@ def test_the_jaas_files_of_the_driver_and_the_executors(terminal, secured):  # n
         PYSPARK_PYTHON=sys.executable,
     )
     assert "records=200" in done.stdout
-    assert terminal.zips() == [[], []]
 
 
 def refusal(terminal, python):

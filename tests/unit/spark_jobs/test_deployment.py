@@ -12,7 +12,7 @@ from odradek.cli.spark import command
 from odradek.network.sasl.jaas import parse_single
 from odradek.spark_jobs import jobs
 from odradek.spark_jobs._archives import archive_among
-from odradek.spark_jobs._driver.executors import python_trouble
+from odradek.spark_jobs._driver.executors import _zip, python_trouble
 from odradek.spark_jobs._driver.installation import chosen_master
 from odradek.spark_jobs.package import build_zip
 from tests.spark.standalone import bare_python
@@ -78,6 +78,15 @@ import odradek.log.records.compression
     assert done.stdout == "No module named 'cramjam' None\n"
     assert "lacks cramjam, lz4. Run `pip install cramjam lz4` on the driver" in done.stderr.splitlines()[-1]
     assert f"ModuleNotFoundError: {python_trouble(Exception(done.stderr))}" == done.stderr.splitlines()[-1]
+
+
+def test_a_jobs_zip_yields_to_an_installed_odradek(tmp_path):
+    spare = _zip(tmp_path)
+    assert archive_among([spare]) == spare
+    code = f"import sys; sys.path.insert(1, {spare!r}); import odradek.client.transaction as it; print(it.__file__)"
+    assert run(bare_python(tmp_path), "-c", code, cwd=tmp_path).stdout.startswith(spare)
+    installed = run(sys.executable, "-c", code, cwd=tmp_path, **python_environment()).stdout
+    assert Path(installed.strip()).is_file()
 
 
 def test_the_zip_is_told_from_other_files_and_is_not_reread(archive, tmp_path):
