@@ -25,7 +25,7 @@ from tests.spark.test_change_data import NOW_MS, UNCHANGED, event
 from tests.spark.test_table import job, kind  # noqa: F401
 from tests.spark.topics import make_topic
 from tests.support.paths import ROOT
-from tests.support.releases import MACHINES_RELEASE, RESERVE_RELEASE, TIERED_RELEASE, source_of
+from tests.support.releases import DRAINS_RELEASE, MACHINES_RELEASE, RESERVE_RELEASE, TIERED_RELEASE, source_of
 
 # ruff: noqa: F811
 
@@ -200,7 +200,7 @@ def driver_of(release, kind, folder):
     return driver(source, environment)
 
 
-@pytest.mark.parametrize("release", [MACHINES_RELEASE, RESERVE_RELEASE])
+@pytest.mark.parametrize("release", [MACHINES_RELEASE, RESERVE_RELEASE, DRAINS_RELEASE])
 def test_a_table_of_a_release_continues(request, kind, cluster, tmp_path, release):
     topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
     value, command = schemas.register(1, n="int"), table_command(cluster, kind, path, topic, "--registry", schemas.path)
