@@ -153,6 +153,7 @@ nav:
       - Archives: spark/archive.md
       - Mirroring: spark/mirror.md
       - Deployment: spark/cluster.md
+      - Patches to PySpark: spark/patches.md
       - Performance: spark/performance.md
   - Reference:
       - Configuration: reference/configuration.md
