@@ -10,7 +10,7 @@ from odradek.spark_jobs._pyspark.patching import Patch
 _PATCH = Patch("log", "Spark's log may have needless warnings.")
 _LOG4J = "org.apache.logging.log4j"
 _REGISTRY = "org.apache.spark.sql.execution.datasources.DataSourceManager"
-_REPLACED = "The data source odradek(-segments)? replaced a previously registered data source.*"
+_REPLACED = "The data source odradek(-segments)? replaced a (previously|statically) registered data source.*"
 
 
 def hide_replacement_warning(spark: Any) -> None:

@@ -51,11 +51,12 @@ def stream(source, **options):
 
 
 def numbers(frame, cast="cast"):
-    return frame.selectExpr(f"string(coalesce({cast}(string(value) AS int), 1)) AS value")
+    return frame.selectExpr(f"string(coalesce({cast}(string(value) AS int), {RECORDS - 1})) AS value")
 
 
 def once(target):
-    return {**SERVER, "topic": target, "odradek.delivery": "effectively-once"}
+    """Small requests keep one task sending while the other fails."""
+    return {**SERVER, "topic": target, "odradek.delivery": "effectively-once", "kafka.batch.size": "300"}
 
 
 def to_sink(frame, target):
@@ -105,7 +106,7 @@ def failed(name, writing, source, start=lambda writer: writer.start()):
 
 
 def endings():
-    good, bad = filled(range(RECORDS)), filled("x" if each == 1 else each for each in range(RECORDS))
+    good, bad = filled(range(RECORDS)), filled("x" if each == RECORDS - 1 else each for each in range(RECORDS))
     stopped("stopped before its commit", to_sink, good, lambda _: (directory / "committing").exists())
     stopped("stopped", to_sink, good, lambda target: open_on(client, target))
     stopped("stopped in foreachBatch", in_batches, good, lambda target: open_on(client, target))

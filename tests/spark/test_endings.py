@@ -76,6 +76,6 @@ def test_a_changed_build_loses_only_the_patches(found, series):
 
 
 def test_the_log_has_no_needless_warning(found):
-    assert "replaced a previously registered" not in found["log"]
+    assert "WARN DataSourceManager" not in found["log"]
     assert 'patch "' not in found["log"]
     assert "cannot abort" not in found["log"]
