@@ -68,7 +68,10 @@ def _record_for(writer: Builder) -> Unfinished | None:
 
 
 def _watch(query: Any, record: Unfinished, options: Mapping[str, str]) -> None:
-    with _PATCH.guard():
+    from py4j.protocol import Py4JError
+
+    # Without the JVM nothing is known about the query, as after a killed driver.
+    with _PATCH.guard(), contextlib.suppress(Py4JError, ConnectionError):
         with contextlib.suppress(StreamingQueryException):
             query.awaitTermination()
         if record.tokens():
