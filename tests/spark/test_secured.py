@@ -10,10 +10,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import pyarrow as pa
 import pytest
 from click.testing import CliRunner
 from confluent_kafka import Producer
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AclBinding, AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from odradek.cli.spark import command as odradek_spark
@@ -21,8 +22,12 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
+from odradek.spark_jobs._settings.write_options import WriteOptions
+from odradek.spark_jobs._writing.aborting import abort_write
+from odradek.spark_jobs._writing.effectively_once import Place
+from odradek.spark_jobs._writing.sink import write_once
 from tests.spark import connector
-from tests.spark.topics import in_order
+from tests.spark.topics import in_order, open_on
 from tests.support.certificates import Authority
 from tests.support.cluster import CLOCK, HOST
 from tests.support.dev_command import Command
@@ -143,6 +148,28 @@ def test_writes_and_who_may(spark: Any, secured: Secured, tmp_path: Path) -> Non
     told += str(failure.value)
     for secret in [*secured.passwords(), "BEGIN CERTIFICATE"]:
         assert secret not in told
+
+
+@pytest.mark.parametrize(("prefix", "is_claimed"), [("odradek-narrow", False), ("odradek-", True)])
+def test_the_acls_of_an_effectively_once_write(secured, caplog, prefix, is_claimed):
+    """ACLs for only one write's names do not cover the tombstone. Such a write still works."""
+    admin, topic = AdminClient(secured.client("admin")), f"{prefix}rows"
+    admin.create_topics([NewTopic(topic, 1, 1)])[topic].result(30)
+    grants = [
+        AclBinding(kind, prefix, "PREFIXED", "User:bob", "*", operation, "ALLOW")
+        for kind, operations in {"TOPIC": "READ WRITE", "GROUP": "READ", "TRANSACTIONAL_ID": "WRITE"}.items()
+        for operation in operations.split()
+    ]
+    for each in admin.create_acls(grants).values():
+        each.result(30)
+    options = WriteOptions.parse({**secured.options("bob"), "topic": topic, "odradek.delivery": "effectively-once"})
+    with options.client.open(options.bootstrap_servers, "bob", options.security, CLOCK) as client:
+        rows = iter([pa.RecordBatch.from_pydict({"value": ["a"]})])
+        write_once(options, client, CLOCK, Place(topic, 0, 0), rows, token=topic)
+        assert ("may leave transactions open" not in caplog.text) == is_claimed
+        assert open_on(client, topic) == [f"{topic}-0"]
+        abort_write(options, [topic])
+        assert open_on(client, topic) == ([] if is_claimed else [f"{topic}-0"])
 
 
 def test_what_is_wrong_is_told_without_secrets(spark: Any, secured: Secured) -> None:
