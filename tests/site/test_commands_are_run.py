@@ -57,6 +57,7 @@ NOT_RUN = {
     "docs/spark/change-data.md": "tests/spark/test_change_data.py runs them with its own topics",
     "docs/spark/mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",
     "docs/spark/tables.md": "tests/spark/test_table.py and table_cases.py run them with their own topics",
+    "docs/spark/writing.md": "tests/contract/test_spark_aborts.py runs it with its own topic",
 }
 
 
