@@ -8,6 +8,7 @@ from typing import Any
 
 from click.testing import CliRunner
 
+from odradek.spark_jobs._pyspark.jvm_log import mute
 from odradek.spark_jobs.jobs import reassignment_plan, segment_audit, sizing, topic_report
 from tests.spark.topics import fill, make_topic
 from tests.support.cluster import Cluster
@@ -67,3 +68,12 @@ def test_reassignment_plan(cluster: Cluster, tmp_path: Path) -> None:
     assert plan["version"] == 1
     assert all(len(entry["replicas"]) == 1 for entry in plan["partitions"])
     assert "bytes to move" in page.read_text()
+
+
+def test_a_muted_logger_inherits_its_level_again(spark):
+    name = "org.apache.spark.scheduler.TaskSetManager"
+    logger = getattr(spark._jvm, "org.apache.logging.log4j.LogManager").getLogger(name)
+    unmute = mute(spark, name)
+    assert logger.getLevel().name() == "OFF"
+    unmute()
+    assert (logger.getLevel().name(), logger.get().getName()) == ("ERROR", "")
