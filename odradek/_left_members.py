@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from odradek._calls import started
-from odradek.errors import ClusterError
 from odradek.shared import _WorkersCluster
 
 _MAX_LISTED = 5
@@ -31,7 +30,7 @@ def describe(past: Past, began_ns: int) -> str:
     """For the test that began at this time, which is one of `past`. The likeliest causes come first."""
     found: list[_Left] = []
     for ask in started.running():
-        with contextlib.suppress(ClusterError):  # its log says why
+        with contextlib.suppress(Exception):  # the failed test's mocks are still in place
             found += _left_in(ask, past, began_ns)
     lines = [each.text for each in sorted(found, reverse=True)[:_MAX_LISTED]]
     more = [f"There are {len(found) - _MAX_LISTED} more."] if found[_MAX_LISTED:] else []
