@@ -26,7 +26,5 @@ def abort_write(options: WriteOptions, tokens: Collection[str], reported: Sequen
             once.abort(client, clock, options, reported)
             if tokens:
                 abort_claimed(client, clock, tokens, ABORT_MS)
-            else:
-                warn_of_open_transactions([], "another query has the same sink options; give each a checkpointLocation")
     except (TransactionError, ApiError, UnsupportedVersion, OptionError, OSError) as error:
         warn_of_open_transactions([], error)

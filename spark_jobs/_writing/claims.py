@@ -42,6 +42,7 @@ GRACE_MS = 2 * LEASE_MS
 """The driver's wait after the tombstone. It also lets a request arrive that was sent at the end of a lease."""
 _REQUEST_MS = 3_000
 _RETRY_MS = 200
+_FENCED = ErrorCode.PRODUCER_FENCED
 _DENIED = frozenset(
     {
         ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
@@ -86,6 +87,7 @@ class ClaimedTransaction(Transaction):
         wanted = list(partitions)
         if self.is_empty and wanted:
             with self._leased():
+                self._check_epoch()
                 self._claim(wanted[0][0])
         with self._leased():
             super().enlist(wanted)
@@ -114,6 +116,20 @@ class ClaimedTransaction(Transaction):
         if ErrorCode.NONE in codes:
             raise WriteAbortedError(f"{self.transactional_id}: the write has failed or was stopped")
         self._lease_end_ms = now + LEASE_MS
+
+    def _check_epoch(self) -> None:
+        """An offset commit is not fenced, so a replaced attempt would overwrite its successor's claim."""
+        if self._token is None:
+            return
+        name, own = self.transactional_id, (self.producer_id, self.producer_epoch)
+        self._try(
+            DescribeTransactionsRequest(transactional_ids=[name]),
+            (name, TRANSACTION_COORDINATOR),
+            lambda found: {
+                each.error_code if each.error_code or (each.producer_id, each.producer_epoch) == own else _FENCED
+                for each in found.transaction_states
+            },
+        )
 
     def _claim(self, topic: str) -> None:
         if self._token is None:

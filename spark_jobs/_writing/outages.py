@@ -55,8 +55,8 @@ def can_abort(client: ClusterClient, transactional_ids: Iterable[str]) -> bool:
 
 def warn_of_open_transactions(transactional_ids: Iterable[str], reason: object) -> None:
     logger.warning(
-        "cannot abort the transactions of %s (%s); read_committed consumers wait until the write is run again, until "
-        "`odradek transactions fence` ends them, or for kafka.transaction.timeout.ms",
+        "cannot abort the transactions of %s (%s); read_committed consumers may wait until the write is run again, "
+        "until `odradek transactions fence` ends them, or for kafka.transaction.timeout.ms",
         ", ".join(transactional_ids) or "this write",
         reason,
     )

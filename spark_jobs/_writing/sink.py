@@ -31,7 +31,7 @@ from odradek.spark_jobs._writing import effectively_once as once
 from odradek.spark_jobs._writing.aborting import abort_write
 from odradek.spark_jobs._writing.columns import check_rows
 from odradek.spark_jobs._writing.effectively_once import Marker, Place, Prepared
-from odradek.spark_jobs._writing.outages import can_abort, greet, look_up
+from odradek.spark_jobs._writing.outages import can_abort, greet, look_up, warn_of_open_transactions
 from odradek.spark_jobs._writing.producer import Producer, _ContinuingProducer
 from odradek.spark_jobs._writing.unfinished import RECORD_OPTION, Unfinished, new_token
 from odradek.spark_jobs.compat import DataSourceArrowWriter, DataSourceStreamArrowWriter, WriterCommitMessage
@@ -100,7 +100,10 @@ class _Write:
         if self._options.effectively_once:
             prepared, tokens = _reported(messages)
             tokens = {token} if token else tokens or self._unfinished.tokens()
-            abort_write(self._options, tokens, prepared)
+            if tokens or prepared:
+                abort_write(self._options, tokens, prepared)
+            elif self._unfinished.all_tokens():
+                warn_of_open_transactions([], "another query has the same sink options; give each a checkpointLocation")
             self._unfinished.remove(tokens)
         freeze_imports()
 

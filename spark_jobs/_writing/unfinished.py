@@ -54,6 +54,10 @@ class Unfinished:
                 Path(f"{self.stem}.{token}").unlink()
 
     def tokens(self) -> set[str]:
-        """Those that certainly belong to the query which asks, if it has an unfinished write."""
+        """Those that belong to the query which asks, if it has an unfinished write."""
+        found = self.all_tokens()
+        return found if self.is_exclusive or len(found) == 1 else set()
+
+    def all_tokens(self) -> set[str]:
         files = [] if self.stem is None else glob.glob(f"{glob.escape(self.stem)}.*")
-        return {each.rpartition(".")[2] for each in files} if self.is_exclusive or len(files) == 1 else set()
+        return {each.rpartition(".")[2] for each in files}

@@ -135,6 +135,27 @@ def test_a_newer_run_that_has_made_no_claim_is_left_alone(query, drivers):
     assert_seen(query, "a")
 
 
+def test_a_replaced_attempt_leaves_the_claim_of_its_successor(query, drivers):
+    driver = drivers()
+
+    def values():
+        driver.task(0, "a")
+        yield "a"
+
+    with pytest.raises(TransactionFencedError):
+        driver.task(0, values())
+    assert len(still_open(query)) == 1
+    driver.abort(None)
+    assert still_open(query) == []
+
+
+def test_a_write_that_ends_before_its_tasks_are_planned_gets_no_warning(drivers, caplog):
+    driver = drivers()
+    driver.commit(driver.task(0, "a"))
+    driver.abort(None)
+    assert "cannot abort" not in caplog.text
+
+
 def test_a_task_that_outlives_the_abort_sends_nothing_more(query, drivers):
     driver = drivers()
 
