@@ -11,10 +11,10 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import NamedTuple
 
-from benchmarks.lost_machine.machines import LIMIT_S, MACHINES, Machines
+from benchmarks.lost_machine.machines import MACHINES, Machines
 from odradek.client._topics import create_topic
 
-_PARTITIONS = 5_000
+_PARTITIONS, _TOPICS = 5_000, 25
 
 
 class Fault(NamedTuple):
@@ -98,7 +98,8 @@ def _stop_all_zookeepers(machines: Machines, victim: int, stack: ExitStack) -> N
 
 
 def _create_many(machines: Machines) -> None:
-    create_topic(machines.client, "many", _PARTITIONS, len(MACHINES), timeout_ms=1_000 * LIMIT_S)
+    for number in range(_TOPICS):
+        create_topic(machines.client, f"many-{number}", _PARTITIONS // _TOPICS, len(MACHINES))
 
 
 FAULTS = {
