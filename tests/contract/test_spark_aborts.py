@@ -186,7 +186,9 @@ def test_the_command_frees_the_consumers_and_fails_a_live_run(query, drivers):
         arguments = ["transactions", "fence", "-b", query.cluster.bootstrap, "--prefix", prefix, *more]
         done = CliRunner().invoke(odradek, arguments, catch_exceptions=False)
         assert done.exit_code == 0, done.output
-        return f"odradek-{query.topic}-0" in done.output
+        is_listed = f"odradek-{query.topic}-0" in done.output
+        assert ("no open transaction matches" in done.output) != is_listed
+        return is_listed
 
     driver = drivers()
     written = driver.task(0, "a")

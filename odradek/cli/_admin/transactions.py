@@ -6,7 +6,7 @@ import click
 
 from odradek.cli._connection.client import bootstrap_option, cluster
 from odradek.cli._terminal.option_types import Milliseconds
-from odradek.cli._terminal.output import rows, say
+from odradek.cli._terminal.output import rows, say, warn
 from odradek.client._open_transactions import ONGOING, open_transactions
 from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
@@ -154,6 +154,8 @@ def _fence(bootstrap_server: str, prefix: str, topic: str | None, dry_run: bool)
     rows(["TransactionalId", "ProducerId", "Topics", "State"], found)
     if failures:
         raise CommandError("; ".join(failures))
+    if not found:
+        warn("no open transaction matches; `odradek transactions list --state Ongoing` shows all")
 
 
 @command.command("find-hanging")
