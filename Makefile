@@ -1,4 +1,5 @@
 # make run           a three-broker cluster, used once by a real client, and stopped again
+# make example       examples/orders: a producer, a service and a Spark job that survive a broker's death; needs Java 17
 # make bench         figures beside Apache Kafka's, about 20 minutes on a quiet machine: build/bench/index.html; FORM=--quick in two
 # make up            the same cluster in the foreground until Ctrl-C
 # make test          lint, types and the tests that need only Python, in four processes (WORKERS=4)
@@ -49,7 +50,7 @@ FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*
 # Each of these targets runs one folder of tests, whatever their tiers. The help offers `make test-long` instead.
 SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
-.PHONY: help run up bench test test-changed test-system test-fallback test-long contract lock check lint types unit dependencies spark-versions generate docs $(SUITES) clean
+.PHONY: help run example up bench test test-changed test-system test-fallback test-long contract lock check lint types unit dependencies spark-versions generate docs $(SUITES) clean
 .PHONY: wheelhouse wheelhouse-if-used cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-tiered cluster-spark cluster-down cluster-logs cluster-test
 
 help:
@@ -65,6 +66,10 @@ BUILT_FROM := pyproject.toml hatch_build.py log/records/_walk.c log/records/_bul
 
 $(VENV)/.dev: $(VENV)/bin/python $(BUILT_FROM)
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'
+	@touch $@
+
+$(VENV)/.spark: $(VENV)/bin/python $(BUILT_FROM)
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev,spark]'
 	@touch $@
 
 # PIP_CONSTRAINT and PIP_BUILD_CONSTRAINT pin the build backend, in older and newer releases of pip.
@@ -94,6 +99,12 @@ lock:
 
 run: $(VENV)/.dev
 	$(BIN)/python -m odradek.dev.demo
+
+# A missing Java is reported before PySpark is downloaded.
+example: $(VENV)/bin/python
+	@$(BIN)/python examples/orders/orders/java.py
+	@$(MAKE) --no-print-directory --silent $(VENV)/.spark
+	cd examples/orders && "$(abspath $(BIN))/python" -m orders
 
 up: $(VENV)/.dev
 	$(BIN)/odradek dev --brokers 3

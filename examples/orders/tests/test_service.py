@@ -1,0 +1,24 @@
+from orders import service
+from orders.producer import BAD, SAMPLES, send
+
+ORDERS = [order.to_json() for order in SAMPLES[:3]]
+
+
+def stored(kafka, topic, count):
+    kafka.consume(topic, count, timeout=60)  # A transaction's records become visible just after its commit.
+    return sorted(record.value for record in kafka.consume(topic))
+
+
+def test_bad_orders_become_dead_letters(kafka, topics):
+    send(topics, ORDERS + BAD)
+    with service.running(topics):
+        kafka.wait_for_commit(topics.group, topics.placed, timeout=60)
+    assert stored(kafka, topics.accepted, len(ORDERS)) == sorted(ORDERS)
+    assert stored(kafka, topics.dead_letters, len(BAD)) == sorted(BAD)
+
+
+def test_a_failed_transaction_loses_and_repeats_nothing(kafka, topics):
+    kafka.produce(topics.placed, *ORDERS)
+    with kafka.inject("TxnOffsetCommit", group=topics.group, error="ILLEGAL_GENERATION"), service.running(topics):
+        kafka.wait_for_commit(topics.group, topics.placed, timeout=60)
+    assert stored(kafka, topics.accepted, len(ORDERS)) == sorted(ORDERS)
