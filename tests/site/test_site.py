@@ -21,7 +21,7 @@ from tests.support.paths import ROOT
 
 DOCS = ROOT / "docs"
 PAGES = sorted([*DOCS.rglob("*.md"), *ROOT.glob("*.md")])
-FOLDERS = [*PACKAGES, "benchmarks", "docker", "docs", "tests", ".ci", ".github"]
+FOLDERS = [*PACKAGES, "benchmarks", "docker", "docs", "examples", "tests", ".ci", ".github"]
 NOT_IN_THE_REPOSITORY = {
     "docker/security",  # written by `make cluster-secure`
     "docker/server.properties",  # saved by the user of the Compose cluster

@@ -13,7 +13,8 @@ PIPELINES = [sys.executable, "-m", "pyspark.pipelines.cli"]
 
 
 def test_a_topic_becomes_a_typed_table_and_a_topic_again(tmp_path):
-    [commands], [_, program] = blocks("../spark/README.md", "sh"), blocks("../spark/expressions.md", "python")
+    [commands] = blocks("../spark/typed-writes.md", "sh")
+    [_, program] = blocks("../spark/expressions.md", "python")
     run([*PIPELINES, "init", "--name", "shop"], tmp_path)
     with Cluster(schema_registry=True) as cluster, running_connect(tmp_path) as remote:
         servers, url = cluster.bootstrap_servers, cluster.schema_registry.url

@@ -1,4 +1,4 @@
-"""The pipeline of the manual's first Spark page, from the built wheel on a standalone cluster, killed and restarted."""
+"""The manual's typed pipeline, from the built wheel on a standalone cluster, killed and restarted."""
 
 import contextlib
 import json
@@ -47,7 +47,7 @@ def killed_afterwards(spark, job, wheel):
 def test_the_totals_are_exact_after_a_kill(cluster, shared_registry, tmp_path):
     with zipfile.ZipFile(build(tmp_path / "dist", "wheel")) as built:
         built.extractall(wheel := tmp_path / "wheel")
-    code = re.search(r"```python\n(.*?)```", (ROOT / "docs/spark/README.md").read_text(), re.DOTALL)[1]
+    code = re.findall(r"```python\n(.*?)```", (ROOT / "docs/spark/typed-writes.md").read_text(), re.DOTALL)[1]
     (job := tmp_path / "job" / "job.py").parent.mkdir()
     job.write_text(
         code.replace("http://127.0.0.1:18081", shared_registry.url).replace("127.0.0.1:9092", cluster.bootstrap)

@@ -1,4 +1,4 @@
-"""The manual's first pipeline, on the orders that its own commands write."""
+"""The manual's typed pipeline, on the orders that its own commands write."""
 
 import pytest
 from confluent_kafka.schema_registry import SchemaRegistryClient
@@ -8,12 +8,12 @@ from odradek import Cluster
 from tests.site.test_start import ADDRESS, blocks, run
 from tests.spark.unactivated import run_unactivated
 
-PAGE = "../spark/README.md"
+PAGE = "../spark/typed-writes.md"
 
 
 @pytest.mark.timeout(600)
 def test_the_commands_give_the_pipeline_a_total(tmp_path):
-    [commands], [program] = blocks(PAGE, "sh"), blocks(PAGE, "python")
+    [commands], [_, program] = blocks(PAGE, "sh"), blocks(PAGE, "python")
     with Cluster(schema_registry=True) as cluster:
         servers, url = cluster.bootstrap_servers, cluster.schema_registry.url
         run([], tmp_path, f"{commands.rstrip()} -b {servers} --schema-registry {url}")
