@@ -31,5 +31,5 @@ def test_a_second_run_adds_only_the_new_orders(tmp_path):
             orders = ({"id": str(each), "at": AT, "country": "CZ", "cents": each} for each in amounts)
             cluster.produce("orders-accepted", *map(json.dumps, orders))
             subprocess.run([sys.executable, "job.py"], cwd=tmp_path, env=jar_environment(), check=True, timeout=280)
-            table = DeltaTable(tmp_path / "tables" / "large-orders").to_pyarrow_table()
+            table = DeltaTable(tmp_path / "tables" / "large-orders").to_pyarrow_table(engine="datafusion")
             assert sorted(table["cents"].to_pylist()) == expected

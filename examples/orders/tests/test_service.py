@@ -19,6 +19,7 @@ def test_bad_orders_become_dead_letters(kafka, topics):
 
 def test_a_failed_transaction_loses_and_repeats_nothing(kafka, topics):
     kafka.produce(topics.placed, *ORDERS)
-    with kafka.inject("TxnOffsetCommit", group=topics.group, error="ILLEGAL_GENERATION"), service.running(topics):
+    fault = kafka.inject("TxnOffsetCommit", group=topics.group, error="GROUP_AUTHORIZATION_FAILED")
+    with fault, service.running(topics):  # The test also fails if the fault never fires.
         kafka.wait_for_commit(topics.group, topics.placed, timeout=60)
     assert stored(kafka, topics.accepted, len(ORDERS)) == sorted(ORDERS)
