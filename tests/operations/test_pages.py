@@ -119,6 +119,10 @@ def test_the_script_overwrites_nothing(installed):
 def test_the_unit_returns_after_a_signal_but_not_after_a_wrong_setting(cluster):
     for number, signal in ((1, "SIGKILL"), (2, "SIGHUP")):
         host = cluster.hosts[number]
+        # A session is closed only within two thirds of its timeout, and a busy machine needs over 4 s to start.
+        host.shell("echo zookeeper.session.timeout.ms=18000 >> /etc/odradek/$ID.properties")
+        host.shell("systemctl restart odradek@$ID")
+        cluster.shell(HEALTH)
         pid = unit(host, "MainPID")
         host.shell(f"kill -{signal} {pid}")
         eventually(lambda host=host, pid=pid: unit(host, "MainPID") not in ("0", pid), "the restart")
@@ -127,6 +131,8 @@ def test_the_unit_returns_after_a_signal_but_not_after_a_wrong_setting(cluster):
         log = host.shell(f"journalctl _SYSTEMD_INVOCATION_ID={unit(host, 'InvocationID')}")
         assert ENDED in log
         assert WAITS not in log
+        host.shell("sed -i '$d' /etc/odradek/$ID.properties; systemctl restart odradek@$ID")
+        cluster.shell(HEALTH)
     settings = [unit(host, each) for each in ("StartLimitIntervalUSec", "RestartUSec", "OOMPolicy")]
     assert settings == ["0", "500ms", "continue"]
     host.shell("echo broker.id=7 >> /etc/odradek/2.properties; systemctl restart odradek@2")
