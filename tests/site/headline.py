@@ -73,13 +73,14 @@ def _crash(page):
         for name, each in gaps.items()
         if "Kafka" in name
     )
-    lost = {name: max(row.values(), key=_number) for name, row in table(page, "A lost machine").items()}
-    leaderless, waiting = lost["Until the partition has a new leader"], lost["Default settings"]
+    failed = table(page, "A failed machine")
+    clients = [failed[name] for name in ("Java", "librdkafka", "kafka-python", "aiokafka")]
+    cut, lost = (max((row[fault] for row in clients), key=_number) for fault in ("Cut off, with the leaders", "Lost"))
     return (
         "Gap in writes after a crash and restart",
         f"{min(ours)} to {max(ours)} s",
-        f"[A lost machine](docs/performance/README.md#a-lost-machine): {leaderless} s, "
-        f"or {waiting} s with librdkafka's defaults",
+        f"[A failed machine](docs/performance/README.md#a-failed-machine): {cut} s if cut off; "
+        f"{lost} s if lost, with clients' defaults",
         "; ".join(sorted(kafkas)),
     )
 

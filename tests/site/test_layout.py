@@ -33,11 +33,11 @@ def test_a_cited_page_leads_to_its_successor(name):
     assert target in pages_of(CONFIG["nav"])
 
 
-def test_the_readme_links_to_the_first_page_of_each_section():
-    listed = re.findall(
-        r"^\| \[(.*?)\]\(docs/(.*?)\) \|", (ROOT / "README.md").read_text(encoding="utf-8"), re.MULTILINE
-    )
-    assert listed == [(title, next(pages_of(entries))) for title, entries in SECTIONS.items()]
+def test_the_readme_names_each_package_and_links_to_the_index():
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    linked = [each.name for each in (ROOT / "odradek").iterdir() if each.is_symlink()]
+    assert sorted(re.findall(r"^\| \[`(\w+)/`\]\(\1\) \|", readme, re.MULTILINE)) == sorted([*linked, "odradek"])
+    assert "(docs/README.md)" in readme
 
 
 def test_every_path_into_the_manual_leads_to_a_current_page():
