@@ -194,7 +194,12 @@ class BrokerChanges:
         take_reports(self._core, self._reassignment, broker, carried(response, Reports))
 
     def controlled_shutdown(
-        self, broker: int, broker_epoch: int, together: Mapping[int, int] | None = None
+        self,
+        broker: int,
+        broker_epoch: int,
+        together: Mapping[int, int] | None = None,
+        *,
+        _drained: Collection[TopicPartition] = (),
     ) -> list[TopicPartition]:
         """Move leadership away from a broker that wants to stop, without a drain; returns what it still leads.
 
@@ -203,7 +208,9 @@ class BrokerChanges:
 
         Raises `ControllerMovedError` if this is not the controller, and `ApiError`.
         """
-        return Shutdown(self._core, broker, broker_epoch, together or {}).finish()
+        shutdown = Shutdown(self._core, broker, broker_epoch, together or {})
+        shutdown.begin(_drained)
+        return shutdown.finish()
 
     # -- consequences --------------------------------------------------------------------------------------------------
 

@@ -202,6 +202,7 @@ class Consumer(SteppingClient):
 
     def _fetch(self, topic: Topic, broker: int, offset: int) -> Any:
         request = fetch_request(*topic.tp, -1, offset, 1 << 20, isolation=1)
+        request.rack_id = "operators"  # or a follower would refuse it
         return self.ask(broker, request, 11).responses[0].partitions[0]
 
     def _compare(self, name: str, topic: Topic, found: dict[int, Record], offsets: range) -> None:
