@@ -12,7 +12,7 @@ from odradek.controller.zk.session import SessionExpiredError
 
 GIVEN = {"zookeeper.connect": "127.0.0.1:1", "log.dirs": "/data"}
 LINES = [
-    ({"log.retention.hours": "-99"}, "(log.retention.hours=-99)"),
+    ({"log.retention.hours": "0"}, "(log.retention.hours=0)"),
     ({"node.id": "7", "broker.id": "8"}, "(node.id=7) (broker.id=8)"),
     ({"replica.lag.time.max.ms": "1"}, "(replica.lag.time.max.ms=1)"),
     ({"authorizer.class.name": "com.example.Own"}, "(authorizer.class.name=com.example.Own)"),
