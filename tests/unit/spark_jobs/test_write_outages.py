@@ -59,4 +59,4 @@ def test_transactions_that_stay_open_are_named(caplog):
         raise OSError("no response")
 
     assert not can_abort(SimpleNamespace(metadata=away), ["a-0", "a-1"])
-    assert "a-0, a-1 (no response); read_committed consumers wait" in caplog.text
+    assert "a-0, a-1 (no response); read_committed consumers may wait" in caplog.text
