@@ -128,8 +128,9 @@ def test_job(terminal, job):
 
 def test_only_the_first_executor_has_odradek(terminal, tmp_path):
     """The check has one task, so it misses the other executor like one that starts later."""
+    executors = (terminal.spark.home / "work").resolve()
     (python := tmp_path / "python").write_text(
-        f'#!/bin/sh\ncase $PWD in */work/app-*) ln -sT "$PWD" {tmp_path}/first 2>/dev/null\n'
+        f'#!/bin/sh\ncase $PWD in "{executors}"/app-*) ln -sT "$PWD" {tmp_path}/first 2>/dev/null\n'
         f'[ "$(readlink {tmp_path}/first)" = "$PWD" ] || '
         f'{{ touch {tmp_path}/second; exec {terminal.spark.python} "$@"; }}\n'
         f'esac\nexec {sys.executable} "$@"\n'
