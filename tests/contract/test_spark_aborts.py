@@ -7,7 +7,6 @@ from types import SimpleNamespace
 import pyarrow as pa
 import pytest
 from click.testing import CliRunner
-from pyspark import TaskContext
 from pyspark.sql.types import StringType, StructType
 
 from odradek.cli.main import odradek
@@ -18,6 +17,7 @@ from odradek.spark_jobs._writing.sink import OdradekStreamWriter, OdradekWriter
 from tests.contract.test_spark_sink import Query
 from tests.spark.topics import open_on
 from tests.support.polling import eventually
+from tests.support.spark_tasks import imitate_task
 
 SCHEMA = StructType().add("value", StringType())
 
@@ -45,7 +45,7 @@ class Driver:
     def task(self, number, values):
         properties = {QUERY_ID: self.id, BATCH_ID: "0"}
         context = SimpleNamespace(getLocalProperty=properties.get, partitionId=lambda: number)
-        self._monkeypatch.setattr(TaskContext, "get", lambda: context)
+        imitate_task(self._monkeypatch, context)
         return pickle.loads(self._pickled).write(pa.RecordBatch.from_pydict({"value": [each]}) for each in values)
 
     def _end(self, how, messages):

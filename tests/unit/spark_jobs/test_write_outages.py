@@ -4,7 +4,6 @@ import contextlib
 from types import SimpleNamespace
 
 import pytest
-from pyspark import TaskContext
 
 from odradek.network.client.connection_pool import ConnectionPool
 from odradek.network.protocol.messages.metadata import MetadataResponse
@@ -14,6 +13,7 @@ from odradek.spark_jobs._writing import sink
 from odradek.spark_jobs._writing.effectively_once import BATCH_ID
 from odradek.spark_jobs._writing.outages import can_abort, look_up
 from odradek.spark_jobs._writing.sink import write_batches
+from tests.support.spark_tasks import imitate_task
 
 SERVERS = "kafka.bootstrap.servers"
 
@@ -23,7 +23,7 @@ def properties(monkeypatch, tmp_path):
     """They are those of a stream's task."""
     found = {BATCH_ID: "0", "spark.jobGroup.id": "first run"}
     monkeypatch.setenv("SPARK_LOCAL_DIRS", str(tmp_path))
-    monkeypatch.setattr(TaskContext, "get", lambda: SimpleNamespace(getLocalProperty=found.get))
+    imitate_task(monkeypatch, SimpleNamespace(getLocalProperty=found.get))
     return found
 
 
