@@ -23,11 +23,19 @@ class WallClocks:
         library = directory / "wall.so"
         subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, SOURCE], check=True, timeout=120)
         self._files = {broker.broker_id: directory / f"wall-{broker.broker_id}" for broker in brokers}
+        self._offsets: dict[int, float] = {}
         for broker in brokers:
             self.set(broker, 0)
             broker.environment |= {"LD_PRELOAD": str(library), "WALL_OFFSET": str(self._files[broker.broker_id])}
 
     def set(self, broker: Broker, seconds: float) -> None:
-        """So far from the machine's clock, at once. The file stays the same one: it is mapped."""
+        """So far from the machine's clock, at once. The file stays the same one: it is mapped.
+
+        The clock of an Apache Kafka broker is never set back. Kafka times its reconnect backoff by the wall clock, so
+        after a lost connection to the controller, it could change no ISR until the clock had caught up.
+        """
+        if broker.kind == "kafka":
+            seconds = max(seconds, self._offsets.get(broker.broker_id, 0))
+        self._offsets[broker.broker_id] = seconds
         with self._files[broker.broker_id].open("r+b" if self._files[broker.broker_id].exists() else "wb") as file:
             file.write(int(seconds * 1_000_000_000).to_bytes(8, "little", signed=True))

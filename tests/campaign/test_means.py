@@ -8,6 +8,8 @@ import sys
 import types
 from pathlib import Path
 
+import pytest
+
 from tests.campaign import clocks, isolation
 from tests.campaign.schedule import Fault, Schedule
 from tests.support.cluster import HOST, ROOT, Broker, python_environment
@@ -54,6 +56,17 @@ def test_a_wall_clock_jumps_and_the_monotonic_one_does_not(tmp_path: Path) -> No
     assert -610 < behind[0] - first[0] < -540
     assert all(0.04 < each[1] < 10 for each in (first, ahead, behind))
     assert behind[2] - first[2] < 30
+
+
+@pytest.mark.parametrize(("kind", "expected"), [("odradek", [-300, 1200, 600]), ("kafka", [0, 1200, 1200])])
+def test_only_the_clock_of_apache_kafka_is_never_set_back(tmp_path: Path, kind, expected) -> None:
+    require("cc", "gcc")
+    broker = Broker(kind, 0, 0, tmp_path, "", {}, HOST)
+    jumping, offsets = clocks.WallClocks(tmp_path, [broker]), []
+    for seconds in (-300, 1200, 600):
+        jumping.set(broker, seconds)
+        offsets.append(int.from_bytes(Path(broker.environment["WALL_OFFSET"]).read_bytes(), "little", signed=True))
+    assert offsets == [each * 10**9 for each in expected]
 
 
 PROBE = """
