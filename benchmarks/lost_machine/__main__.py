@@ -16,6 +16,7 @@ import shutil
 import tempfile
 import time
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -40,7 +41,8 @@ class Result(NamedTuple):
 def _wait_for_clients(loads: dict[str, Load]) -> int:
     """Returns the time since which they write and read."""
     since_ns = time.monotonic_ns()
-    wait(lambda: all(each.has_gone_on(since_ns) for each in loads.values()), LIMIT_S, "the clients", 500)
+    for name, load in loads.items():
+        wait(partial(load.has_gone_on, since_ns), LIMIT_S, f"the records of the client {name}", 500)
     return since_ns
 
 
