@@ -26,6 +26,7 @@ from benchmarks.lost_machine.loads import NAMES, SETTINGS, TOPIC_PREFIX, Cost, L
 from benchmarks.lost_machine.machines import LIMIT_S, MACHINES, Machines
 from tests.campaign import isolation
 from tests.campaign.network import Network
+from tests.reference import kafka
 
 
 class Result(NamedTuple):
@@ -114,6 +115,8 @@ def main() -> None:
     parser.add_argument("--json", type=Path, metavar="FILE", help="also write the results there")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="copy the logs there")
     options = parser.parse_args()
+    if options.target == "kafka" or "Java" in options.clients:
+        kafka.libraries()  # Inside the namespace, Maven could not fetch them.
     isolation.enter("benchmarks.lost_machine")
     if isolation.missing():
         parser.error(f"namespaces cannot be created: {isolation.missing()}")
