@@ -22,7 +22,7 @@ SETTINGS = {
     "Java": "request.timeout.ms=8000 metadata.max.age.ms=3000",
     "librdkafka": "topic.metadata.refresh.interval.ms=5000",
     "kafka-python": "request_timeout_ms=8000 metadata_max_age_ms=3000",
-    "aiokafka": "request_timeout_ms=5000 enable_idempotence=1",
+    "aiokafka": "request_timeout_ms=20000 metadata_max_age_ms=3000 enable_idempotence=1",
 }
 """They shorten the wait for a machine that closes no connection."""
 
