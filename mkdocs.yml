@@ -186,5 +186,4 @@ nav:
       - Fault campaign: development/campaign.md
       - Fuzzing: development/fuzzing.md
       - Benchmarks: development/microbenchmarks.md
-      - Soak and connection tests: development/soak.md
       - Reporting a vulnerability: development/reporting.md
