@@ -8,8 +8,8 @@ left out by default. `--quick` takes about two minutes and only shows that every
 this package with `--json`, and `benchmarks.rounds` describes the method. Results are kept as `result-TIME.json` in the
 directory, the page is `index.html` there: first what falls short of Kafka, then what has changed since the last stored
 run (or that of `--against`), then each part. The tables are also written as Markdown to `results.md` (or `--markdown`).
-`--docs` puts them into docs/performance/README.md under "Results", unless a figure is invalid because the machine was
-busy. `--stored FILE --again` repeats the invalid or failed parts and cells.
+`--docs` puts a summary into docs/performance/README.md and the rest into docs/development/microbenchmarks.md, unless a
+figure is invalid because the machine was busy. `--stored FILE --again` repeats the invalid or failed parts and cells.
 
 Runs are compared by their ratios to Kafka in the same run, because machines and their other work differ between runs.
 A part that fails, or is not done in time, is named on the page, and so is a workload of one; the rest goes on, and the
@@ -33,7 +33,7 @@ from benchmarks.charts import replace_section
 from benchmarks.machine_load import LoadMeter
 from benchmarks.matrix._cells import FIXED
 from benchmarks.rounds import log, told
-from benchmarks.suite_markdown import _measured_with, markdown, table
+from benchmarks.suite_markdown import _measured_with, for_developers, for_users, markdown, table
 from benchmarks.suite_page import page
 from benchmarks.suite_parts import MATRIX, PARTS, Part
 from benchmarks.suite_results import Results, Row, invalid_parts
@@ -98,7 +98,8 @@ def publish(results: Results, directory: Path, discard_invalid: bool = False) ->
     if one_request := parts.pop("one request", None):
         text = "\n".join([_measured_with(results), "", *table(one_request)])
         replace_section(_MICROBENCHMARKS, "Cost of one request", text)
-    replace_section(DOCUMENT, HEADING, markdown(replace(results, parts=parts)) + note)
+    replace_section(DOCUMENT, HEADING, for_users(replace(results, parts=parts)) + note)
+    replace_section(_MICROBENCHMARKS, HEADING, for_developers(replace(results, parts=parts)))
     return True
 
 
@@ -165,7 +166,7 @@ def main() -> None:
     parser.add_argument("--against", type=Path, help="a stored result to compare with (the last one)")
     parser.add_argument("--directory", type=Path, default=DIRECTORY, help="where results and page go")
     parser.add_argument("--markdown", type=Path, help="where the tables go as Markdown (results.md beside the page)")
-    parser.add_argument("--docs", action="store_true", help="put the tables into docs/performance/README.md, too")
+    parser.add_argument("--docs", action="store_true", help="put the tables into the manual, too")
     parser.add_argument("--stored", type=Path, help="a stored result to show, and to put --parts into")
     parser.add_argument("--again", action="store_true", help="repeat what is invalid or failed in --stored")
     parser.add_argument("--discard-invalid", action="store_true", help="let --docs leave out invalid figures")

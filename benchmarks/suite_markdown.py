@@ -1,14 +1,18 @@
-"""What `benchmarks.suite` found, as Markdown for docs/performance/README.md."""
+"""What `benchmarks.suite` found, as Markdown: whole, and divided between two pages of the manual."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from benchmarks.charts import figure
 from benchmarks.matrix import _report
 from benchmarks.rounds import flagged
 from benchmarks.suite_parts import MATRIX
 from benchmarks.suite_results import CLIENT, FLAGS, TITLES, Results, Row
+
+_FOR_USERS = ("start-up", "1,000 partitions")
+"""The parts that the performance page shows, after the summary of the matrix."""
+_Layout = Callable[[Sequence[Row]], Iterator[str]]
 
 
 def _measured_with(results: Results) -> str:
@@ -19,7 +23,31 @@ def _measured_with(results: Results) -> str:
 
 def markdown(results: Results) -> str:
     """The machine and a table for each part, without a heading of its own."""
-    rows = [row for each in results.parts.values() for row in each]
+    return _sections(results, results.parts, _report.tables)
+
+
+def for_users(results: Results) -> str:
+    """The summary of the matrix, and the few parts that help to choose a broker."""
+    parts = {name: rows for name, rows in results.parts.items() if name in (MATRIX.name, *_FOR_USERS)}
+    return _sections(results, parts, lambda cells: _report.summary_table(cells, _report.targets_in(cells)))
+
+
+def for_developers(results: Results) -> str:
+    """Each workload of the matrix, and the parts that `for_users` leaves out."""
+    parts = {name: rows for name, rows in results.parts.items() if name not in _FOR_USERS}
+    if MATRIX.name in parts:
+        parts[MATRIX.name] = _cells(parts[MATRIX.name])
+    return _sections(results, parts, _report.cell_table)
+
+
+def _cells(rows: Sequence[Row]) -> list[Row]:
+    """The rows of the matrix without those of the latency."""
+    names = {row.name for row in rows if row.unit == CLIENT}
+    return [row for row in rows if row.name in names]
+
+
+def _sections(results: Results, parts: Mapping[str, Sequence[Row]], of_cells: _Layout) -> str:
+    rows = [row for each in parts.values() for row in each]
     lines = [
         _measured_with(results),
         "Figures are medians of rounds. A rate's ratio is the median of the rounds' ratios of Odradek to Kafka,",
@@ -30,17 +58,16 @@ def markdown(results: Results) -> str:
     lines += [f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if any(row.has(flag) for row in rows)]
     for name, text in results.failures.items():
         lines += ["", f"Failed: {name}: {text.splitlines()[-1]}"]
-    for name, each in results.parts.items():
-        # The document has sections named like some parts, to which it links.
-        lines += ["", f"### Results: {name}", "", *(_matrix(each) if name == MATRIX.name else table(each))]
+    for name, each in parts.items():
+        # The documents have sections named like some parts, to which they link.
+        lines += ["", f"### Results: {name}", "", *(_matrix(each, of_cells) if name == MATRIX.name else table(each))]
     return "\n".join(lines) + "\n"
 
 
-def _matrix(rows: Sequence[Row]) -> Iterator[str]:
-    cells = {row.name for row in rows if row.unit == CLIENT}
-    if cells:
-        yield from _report.tables([row for row in rows if row.name in cells])
-    if latency := [row for row in rows if row.name not in cells]:
+def _matrix(rows: Sequence[Row], of_cells: _Layout) -> Iterator[str]:
+    if cells := _cells(rows):
+        yield from of_cells(cells)
+    if latency := [row for row in rows if row not in cells]:
         yield from ("", *table(latency))
 
 

@@ -113,7 +113,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--list", action="store_true", help="print the names of the cells and exit")
     add_target_options(parser)
     add("--cores", choices=list(_cores.CELLS), help="--processes auto in place of pure, on these cells of one machine")
-    add("--docs", action="store_true", help="with --cores: write its tables into the performance page")
+    add("--docs", action="store_true", help="with --cores: write its tables into the manual")
     add("--seconds", type=float, help=f"the length of a window ({Plan.seconds:g})")
     add("--rounds", type=_positive, help=f"for every target ({Plan.rounds}, and {Plan.pure_rounds} for pure)")
     add("--warm-up", type=float, help=f"Kafka's minimum shared warm-up in seconds ({Plan.jvm_s:g})")

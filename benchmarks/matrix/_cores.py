@@ -1,6 +1,7 @@
-"""The column for `odradek server --processes auto`: its cells, and its section of the performance page.
+"""The column for `odradek server --processes auto`: its cells, and its sections of the manual.
 
-The section names its own run and hardware, so it can be published apart from those of `benchmarks.suite`.
+The performance page gets the summary, and the developers' page gets each workload. The sections name their own run and
+hardware, so they can be published apart from those of `benchmarks.suite`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from benchmarks.charts import replace_section
 from benchmarks.matrix._cells import FIXED, Cell
 from benchmarks.matrix._clusters import CORES, ODRADEK
 from benchmarks.matrix._measure import Plan
-from benchmarks.matrix._report import rates, summary, tables
+from benchmarks.matrix._report import cell_table, rates, summary, summary_table, targets_in
 from benchmarks.suite_results import FLAGS, Results, Row
 from tests.support.paths import ROOT
 
@@ -30,7 +31,7 @@ CELLS = {"split": list(filter(_is_split, _OF_ONE_MACHINE)), "all": _OF_ONE_MACHI
 
 
 def publish(rows: Sequence[Row], plan: Plan, arguments: Sequence[str], root: Path = ROOT) -> bool:
-    """Write the section, unless no cell has valid figures beside a warm Kafka. Returns whether it is written."""
+    """Write the sections, unless no cell has valid figures beside a warm Kafka. Returns whether they are written."""
     measured = {row.name for row in rows if row.ratios.keys() >= {CORES.name, ODRADEK.name}}
     missing = [cell.name for cell in CELLS["all"] if cell.name not in measured]
     spoiled = [row.name for row in rates(rows) if row.has("invalid")]
@@ -38,17 +39,22 @@ def publish(rows: Sequence[Row], plan: Plan, arguments: Sequence[str], root: Pat
     if summary([row for row in rows if not row.has("compiling")], CORES.name) is None:
         return False
     run = Results.new(quick=False)
-    page = [
+    origin = [
         f"Measured with `python -m benchmarks.matrix {shlex.join(arguments)}` on {run.time[:10]}:",
         f"{run.machine.processor}, Python {run.machine.python}. This is a separate run, so compare only within it.",
+    ]
+    for_users = [*origin, "Memory includes the supervisor.", "", *summary_table(rows, targets_in(rows))]
+    for_developers = [
+        *origin,
         f"Figures are medians of {plan.rounds} alternating rounds of {plan.seconds:g} s.",
         f"All sides have the same partitions and clients. With {CORES.processes} processes, a client splits each",
-        "request by leader, and counts it once, when all parts are acknowledged. Memory includes the supervisor.",
+        "request by leader, and counts it once, when all parts are acknowledged.",
         *(f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if any(row.has(flag) for row in rows)),
         *([f"Left out because the machine was busy: {'; '.join(spoiled)}."] if spoiled else []),
         *([f"Not measured on every side: {'; '.join(missing)}."] if missing else []),
         "",
-        *tables(rows),
+        *cell_table(rows),
     ]
-    replace_section(root / "docs" / "performance" / "README.md", HEADING, "\n".join(page))
+    replace_section(root / "docs" / "performance" / "README.md", HEADING, "\n".join(for_users))
+    replace_section(root / "docs" / "development" / "microbenchmarks.md", HEADING, "\n".join(for_developers))
     return True

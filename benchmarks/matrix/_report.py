@@ -108,11 +108,16 @@ def summary_table(rows: Sequence[Row], targets: Sequence[str]) -> Iterator[str]:
 
 def tables(rows: Sequence[Row]) -> Iterator[str]:
     """The summary and a line for each cell, in Markdown."""
+    yield from summary_table(rows, targets_in(rows))
+    yield ""
+    yield from cell_table(rows)
+
+
+def cell_table(rows: Sequence[Row]) -> Iterator[str]:
+    """A Markdown table with a line for each cell."""
     targets = targets_in(rows)
     compared = [each for each in targets if any(each in row.ratios for row in rows)]
     by_unit = {(row.name, row.unit): row for row in rows}
-    yield from summary_table(rows, targets)
-    yield ""
     yield f"Each column lists {' / '.join(TITLES.get(each, each) for each in targets)}."
     yield ""
     yield table_line("Workload", "Unit", "Rate", "Ratio", "Broker CPU, µs/request", "Client CPU, %")

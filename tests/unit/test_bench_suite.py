@@ -14,9 +14,10 @@ import pytest
 
 from benchmarks import beside, clusters, group_load, linkedin, replicas, scaling, suite, suite_parts, targets
 from benchmarks.charts import bar_chart, ratio_chart, replace_section
-from benchmarks.suite_markdown import markdown
+from benchmarks.matrix._report import CPU, MEMORY
+from benchmarks.suite_markdown import for_developers, for_users, markdown
 from benchmarks.suite_page import page
-from benchmarks.suite_results import Machine, Results, Row, changes, shortcomings
+from benchmarks.suite_results import CLIENT, Machine, Results, Row, changes, shortcomings
 from odradek.broker.config.honoured import warnings
 from tests.support.platforms import linux_only
 
@@ -204,6 +205,7 @@ def test_docs_take_unsettled_figures_and_refuse_invalid_ones(
 ) -> None:
     document, stored = tmp_path / "performance.md", tmp_path / "stored.json"
     monkeypatch.setattr(suite, "DOCUMENT", document)
+    monkeypatch.setattr(suite, "_MICROBENCHMARKS", details := tmp_path / "details.md")
     monkeypatch.setattr(sys, "argv", ["suite", "--docs", "--stored", str(stored), "--directory", str(tmp_path)])
     stored.write_text(results(GOOD, replace(FAST, flags={"kafka": ["invalid"]})).to_json())
     with pytest.raises(SystemExit, match="1"):
@@ -213,7 +215,19 @@ def test_docs_take_unsettled_figures_and_refuse_invalid_ones(
     stored.write_text(results(replace(FAST, flags={"kafka": ["unsettled"]})).to_json())
     suite.main()
     assert "## Results\n" in document.read_text()
-    assert "100 [unsettled]" in document.read_text()
+    assert "100 [unsettled]" in details.read_text()
+
+
+def test_each_figure_is_published_for_either_users_or_developers() -> None:
+    values = {"odradek": 70.0, "kafka": 140.0}
+    rate = Row("commit-1-c8", "requests/s", values, True, ratios={"odradek": 0.5})
+    matrix = [rate, *(Row(rate.name, unit, values) for unit in (CPU, CLIENT, MEMORY)), Row("latency", "ms", values)]
+    run = replace(results(), parts={"matrix": matrix, "start-up": [SLOW], "connections": [GOOD]})
+    users, developers = for_users(run), for_developers(run)
+    for text in ("worst workload | 0.50 (`commit-1-c8`)", "| latency | ms |", "| start | s |"):
+        assert (text in users, text in developers) == (True, False)
+    for text in ("| `commit-1-c8` | requests/s |", "| memory | MB |"):
+        assert (text in users, text in developers) == (False, True)
 
 
 @linux_only("the benchmarks need /proc and epoll")
