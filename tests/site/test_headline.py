@@ -11,23 +11,21 @@ def test_the_table_is_current():
     assert README.read_text(encoding="utf-8") == current_readme(), "run `make generate`"
 
 
-def test_the_rate_is_a_rounded_range_over_all_machines():
-    rates = (
-        "# What a cluster can carry\n| Machine | Kafka 3.9.1 | Odradek |\n|---|\n"
-        "| a | 149 | 47,100 |\n| b | | 1,234 |\n| c | 760 | 9,000 |\n"
-    )
-    assert "| 1,000 to 50,000, by machine | 1,234 (slower cores) | Kafka 3.9.1: 100 to 800;" in headline(
-        rates + PUBLISHED
-    )
-
-
-def test_the_latency_names_each_brokers_slowest_client():
+def test_the_latency_is_javas_beside_our_slowest_client():
     latency = (
-        "# Latency\n| Client | 1,000 a second |\n|---|\n| a | 9.0 / > 3,000 |\n| b | 40 / 20 |\n| c | 30 / 50 |\n"
+        "# Latency\n| Client | 1,000 a second |\n|---|\n| a | 9.0 / > 3,000 |\n| b | 40 / 20 |\n| Java | 30 / 50 |\n"
         "| a, with TLS | 99 / 9 |\n"
     )
-    expected = "| 9.0 to 40 ms | 40 ms (b) | Kafka 3.9.1: from 20 ms (b) to > 3,000 ms (a) |"
-    assert expected in headline(latency + PUBLISHED)
+    assert "| 30 ms | 40 ms (b) | 50 ms |" in headline(latency + PUBLISHED)
+
+
+def test_a_failed_machine_costs_the_wait_of_the_slowest_default_client():
+    waits = (
+        "# A failed machine\n| Wait | Cut off | Lost | Kafka 3.9.1, cut off |\n|---|\n| Java | 5.5 | 30.2 | > 75 |\n"
+        "| librdkafka | 10.1 | 61.8 | 9.0 |\n| kafka-python | 5.3 | 9.2 | 30.1 |\n| aiokafka | 5.0 | 8.0 | 7.0 |\n"
+        "| Java, with settings | | 99 | |\n"
+    )
+    assert "| 10.1 s | 61.8 s (a lost machine) | > 75 s |" in headline(waits + PUBLISHED)
 
 
 def test_the_order_of_rows_and_columns_changes_no_figure():
