@@ -25,7 +25,8 @@ def _number(cell):
 
 def _rate(page):
     [row] = table(page, "What a cluster can carry").values()
-    return "Records a second from a default librdkafka producer, p99 under 250 ms", row["Odradek"], "", row[_KAFKA]
+    name = "Records a second from a default librdkafka producer, p99 under 250 ms"
+    return name, row["Odradek"], row["Odradek, the worse of two runs"], row[_KAFKA]
 
 
 def _latency(page):
