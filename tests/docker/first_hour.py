@@ -19,7 +19,7 @@ from tests.support.paths import ROOT
 from tests.support.prerequisites import unavailable
 
 pytestmark = pytest.mark.timeout(3600)
-BLOCK = re.compile(r"(?:Save this as `([^`]*)`:\n\n)?```\w+\n(.*?)```", re.DOTALL)
+BLOCK = re.compile(r"(?:Save this as `([^`]*)`:\n\n)?```\w+\n(.*?)```(?:\n\n```text\n(.*?)```)?", re.DOTALL)
 PORTS = [int(port) for name, port in VARIABLES.items() if re.match("PORT_|CONSOLE_PORT_|REGISTRY_PORT", name)]
 
 
@@ -33,8 +33,14 @@ class Clone:
         assert b"\r\n" in (root / "docker" / ".env").read_bytes()
         assert (root / "odradek" / "broker").is_file()
 
-    def shell(self, script):
-        return self.engine.run("bash", "-e", "-o", "pipefail", "-c", script, cwd=self.root, timeout_s=1800).stdout
+    def shell(self, script, shown=""):
+        """The script must print each line of `shown`, in which `...` stands for any text."""
+        done = self.engine.run("bash", "-e", "-o", "pipefail", "-c", script, cwd=self.root, timeout_s=1800)
+        printed = [" ".join(line.split()) for line in (done.stdout + done.stderr).splitlines()]
+        for line in shown.splitlines():
+            pattern = re.escape(" ".join(line.split())).replace(re.escape("..."), ".*")
+            assert any(re.fullmatch(pattern, each) for each in printed), (line, printed)
+        return done.stdout
 
 
 @pytest.fixture(scope="module", params=COMPOSE)
@@ -72,12 +78,12 @@ def test_the_page(clone):
     page = (clone.root / "docs/start/compose.md").read_text()
 
     def printed():
-        for name, text in BLOCK.findall(page):
+        for name, text, shown in BLOCK.findall(page):
             if name:
                 (clone.root / name).parent.mkdir(exist_ok=True)
                 (clone.root / name).write_text(text)
             else:
-                yield clone.shell(text)
+                yield clone.shell(text, shown)
 
     steps = printed()
     next(steps)
