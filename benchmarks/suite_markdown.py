@@ -47,21 +47,22 @@ def _cells(rows: Sequence[Row]) -> list[Row]:
 
 
 def _sections(results: Results, parts: Mapping[str, Sequence[Row]], of_cells: _Layout) -> str:
-    rows = [row for each in parts.values() for row in each]
+    tables = []
+    for name, each in parts.items():
+        # The documents have sections named like some parts, to which they link.
+        tables += ["", f"### Results: {name}", "", *(_matrix(each, of_cells) if name == MATRIX.name else table(each))]
+    shown = "\n".join(tables)
     lines = [
         _measured_with(results),
         "Figures are medians of rounds. A rate's ratio is the median of the rounds' ratios of Odradek to Kafka,",
         "so it can differ from the quotient of the printed rates.",
     ]
-    if any(row.may_be_chance for row in rows):
+    if "~" in shown:
         lines.append("`~` marks a ratio where the ranges of the two brokers' rounds overlap.")
-    lines += [f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if any(row.has(flag) for row in rows)]
+    lines += [f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if f"[{flag}]" in shown]
     for name, text in results.failures.items():
         lines += ["", f"Failed: {name}: {text.splitlines()[-1]}"]
-    for name, each in parts.items():
-        # The documents have sections named like some parts, to which they link.
-        lines += ["", f"### Results: {name}", "", *(_matrix(each, of_cells) if name == MATRIX.name else table(each))]
-    return "\n".join(lines) + "\n"
+    return "\n".join(lines + tables) + "\n"
 
 
 def _matrix(rows: Sequence[Row], of_cells: _Layout) -> Iterator[str]:
