@@ -35,7 +35,7 @@ RECORD = "/records?topic=orders&partition=1&start=offset&value=20&record=1-24"
 PICTURES: list[tuple[str, str, tuple[int, int], Scheme]] = [
     ("console-overview", "/", LAPTOP, "light"),
     ("console-overview-dark", "/", LAPTOP, "dark"),
-    ("console-topic", "/topics/orders?tab=partitions", LAPTOP, "light"),
+    ("console-topic", "/topics/orders", LAPTOP, "light"),
     ("console-group", "/groups/billing", LAPTOP, "light"),
     ("console-share-group", "/groups/shipping", LAPTOP, "light"),
     ("console-records", RECORD, LAPTOP, "light"),

@@ -26,7 +26,7 @@ def _number(cell):
 def _rate(page):
     [row] = table(page, "What a cluster can carry").values()
     name = "Records a second from a default librdkafka producer, p99 under 250 ms"
-    return name, row["Odradek"], row["Odradek, the worse of two runs"], row[_KAFKA]
+    return name, f"{row['Odradek, better run']} (better run)", row["Odradek, worse run"], row[_KAFKA]
 
 
 def _latency(page):
@@ -34,7 +34,7 @@ def _latency(page):
     slowest = max((name for name in cells if "TLS" not in name), key=lambda name: _number(cells[name][0]))
     ours, theirs = cells["Java"]
     worst = f"{cells[slowest][0]} ms ({slowest})"
-    return "Median latency of Java's client at 1,000 records a second", f"{ours} ms", worst, f"{theirs} ms"
+    return "Median latency at 1,000 records a second", f"{ours} ms (Java)", worst, f"{theirs} ms (Java)"
 
 
 def _fresh_cluster(page):
@@ -49,8 +49,8 @@ def _failed_machine(page):
         max((rows[client][fault] for client in _DEFAULT_CLIENTS), key=_number)
         for fault in ("Cut off", "Lost", f"{_KAFKA}, cut off")
     )
-    name = "Longest wait of default clients when a machine is cut off, with sessions of 6 s"
-    return name, f"{ours} s", f"{worst} s (a lost machine)", f"{theirs} s"
+    name = "Longest wait of default clients when a machine fails, with sessions of 6 s"
+    return name, f"{ours} s (cut off)", f"{worst} s (lost)", f"{theirs} s (cut off)"
 
 
 def _memory(page):

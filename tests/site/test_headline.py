@@ -16,7 +16,7 @@ def test_the_latency_is_javas_beside_our_slowest_client():
         "# Latency\n| Client | 1,000 a second |\n|---|\n| a | 9.0 / > 3,000 |\n| b | 40 / 20 |\n| Java | 30 / 50 |\n"
         "| a, with TLS | 99 / 9 |\n"
     )
-    assert "| 30 ms | 40 ms (b) | 50 ms |" in headline(latency + PUBLISHED)
+    assert "| 30 ms (Java) | 40 ms (b) | 50 ms (Java) |" in headline(latency + PUBLISHED)
 
 
 def test_a_failed_machine_costs_the_wait_of_the_slowest_default_client():
@@ -25,7 +25,7 @@ def test_a_failed_machine_costs_the_wait_of_the_slowest_default_client():
         "| librdkafka | 10.1 | 61.8 | 9.0 |\n| kafka-python | 5.3 | 9.2 | 30.1 |\n| aiokafka | 5.0 | 8.0 | 7.0 |\n"
         "| Java, with settings | | 99 | |\n"
     )
-    assert "| 10.1 s | 61.8 s (a lost machine) | > 75 s |" in headline(waits + PUBLISHED)
+    assert "| 10.1 s (cut off) | 61.8 s (lost) | > 75 s (cut off) |" in headline(waits + PUBLISHED)
 
 
 def test_the_order_of_rows_and_columns_changes_no_figure():
