@@ -157,7 +157,8 @@ def assert_unharmed(machines):
 def test_too_many_full_disks_stop_only_producers(start, stack, words, processes, min_isr, acks, remedy):
     servers, machines = start(*words.split(), processes=processes)
     orders = Orders(servers, len(machines), min_isr)
-    teller = stack.enter_context(closing(Producer({"bootstrap.servers": servers, "transactional.id": "t"})))
+    options = {"transactional.id": "t", "allow.auto.create.topics": False}  # or it could recreate the deleted topic
+    teller = stack.enter_context(closing(Producer({"bootstrap.servers": servers, **options})))
     stack.callback(teller.purge)  # or a failed test would wait for its records
     teller.init_transactions(TIMEOUT_S)
     teller.begin_transaction()
