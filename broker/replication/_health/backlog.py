@@ -77,12 +77,16 @@ class Backlog:
         self._added += size
 
     def overtaxed(self, more: int) -> dict[int, str]:
-        """The followers whose share the backlog exceeds with `more` bytes, each with its directory."""
+        """The followers whose share the backlog exceeds with `more` bytes, each with its directory.
+
+        The smallest share of a file system holds for all its followers, since one that has stalled reports too late.
+        """
         shares, measured = self.shares.copy(), self._measured
         if measured is None or any(self._is_in_doubt(each, measured, more) for each in shares.values()):
             self._added = 0
             measured = self._measured = self._measure(shares)
-        return {id_: it.directory for id_, it in shares.items() if measured.sizes[it.file_system] + more > it.size}
+        disks = {it.file_system for it in shares.values() if measured.sizes[it.file_system] + more > it.size}
+        return {id_: it.directory for id_, it in shares.items() if it.file_system in disks}
 
     def _is_in_doubt(self, share: _Share, measured: _Measurement, more: int) -> bool:
         if (size := measured.sizes[share.file_system] + more) > share.size:

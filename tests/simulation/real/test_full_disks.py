@@ -9,6 +9,7 @@ from odradek.broker.replication._health.backlog import Backlog
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.follower.leader_endpoint import RemoteLeader
 from odradek.controller.zk._full_brokers import read_full_brokers
+from odradek.log._directory.reserves import Reserves
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.create_topics import (
@@ -96,6 +97,16 @@ def test_one_slow_follower_stops_no_producer_above_the_reserve(site):
     for _ in range(10):
         assert site.write(RESERVE // 20).error_code == E.NONE
         site.cluster.runtime.run_for(50)
+
+
+def test_a_follower_that_reports_late_has_no_more_room_than_the_others_on_its_disk(site):
+    file_systems = Reserves.file_systems
+    site.patch(Reserves, "file_systems", lambda reserves: dict.fromkeys(file_systems(reserves), "shared"))
+    site.leave(TIGHT, 3)
+    site.leave(RESERVE * 11 // 10, 2)
+    site.hold_back(2, 3)
+    assert site.write(RESERVE // 15).error_code == E.NONE
+    assert site.write().error_code == E.NOT_ENOUGH_REPLICAS
 
 
 @pytest.mark.parametrize(("slow", "code"), [((3,), E.NONE), ((2, 3), E.NOT_ENOUGH_REPLICAS)])
