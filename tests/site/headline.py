@@ -49,7 +49,7 @@ def _failed_machine(page):
         max((rows[client][fault] for client in _DEFAULT_CLIENTS), key=_number)
         for fault in ("Cut off", "Lost", f"{_KAFKA}, cut off")
     )
-    name = "Longest wait of default clients when a machine fails, with sessions of 6 s"
+    name = "Longest wait of default clients when a machine fails, with ZooKeeper sessions of 6 s"
     return name, f"{ours} s (cut off)", f"{worst} s (lost)", f"{theirs} s (cut off)"
 
 
