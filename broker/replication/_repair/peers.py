@@ -45,7 +45,7 @@ class Peers:
         self._cache = cache
         self._connect = connect
         self._lock = threading.Lock()
-        self._open: set[Connection] = set()
+        self._open: dict[Connection, None] = {}
         self._is_closed = False
 
     def others(self, partition: Partition) -> list[int]:
@@ -163,7 +163,7 @@ class Peers:
             with self._lock:
                 if self._is_closed:
                     raise ConnectionFailed("this broker is stopping")
-                self._open.add(connection)
+                self._open[connection] = None
             yield connection
             with self._lock:
                 idle = connection, self._clock.monotonic_ms()
@@ -175,5 +175,5 @@ class Peers:
     def _drop(self, connection: Connection | None) -> None:
         if connection is not None:
             with self._lock:
-                self._open.discard(connection)
+                self._open.pop(connection, None)
             connection.close()
