@@ -1,7 +1,7 @@
 """Reports the partitions for which an election has found no leader.
 
 Brokers start and stop one after another, so that is normal for a while after a controller's election and after a
-controlled shutdown. The warning then comes only for the partitions that still have no leader.
+controlled shutdown. The warning then comes only for the partitions that still have no leader, or one that is stopping.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ _PATIENCE_MS: Final = 30_000
 class Absences:
     """Only the event thread uses it."""
 
-    def __init__(self, timing: Timing, lacks_leader: Callable[[TopicPartition], bool]) -> None:
+    def __init__(self, timing: Timing, needs_leader: Callable[[TopicPartition], bool]) -> None:
         self._timing = timing
-        self._lacks_leader = lacks_leader
+        self._needs_leader = needs_leader
         self._expected_until_ms = 0
         self._failed: dict[TopicPartition, tuple[str, int]] = {}
         """The last reason of each partition that may yet be warned of, and when that is due."""
@@ -34,7 +34,7 @@ class Absences:
     def report(self, failed: Mapping[TopicPartition, str]) -> None:
         now_ms = self._timing.now_ms()
         expected = {
-            each: it for each, it in failed.items() if now_ms < self._expected_until_ms and self._lacks_leader(each)
+            each: it for each, it in failed.items() if now_ms < self._expected_until_ms and self._needs_leader(each)
         }
         _log(logging.WARNING, {each: it for each, it in failed.items() if each not in expected})
         _log(logging.INFO, expected)
@@ -49,7 +49,7 @@ class Absences:
     def _warn(self) -> None:
         now_ms = self._timing.now_ms()
         due = {each: self._failed.pop(each)[0] for each, (_, due_ms) in list(self._failed.items()) if due_ms <= now_ms}
-        _log(logging.WARNING, {each: reason for each, reason in due.items() if self._lacks_leader(each)})
+        _log(logging.WARNING, {each: reason for each, reason in due.items() if self._needs_leader(each)})
 
 
 def _log(level: int, failed: Mapping[TopicPartition, str]) -> None:

@@ -48,7 +48,7 @@ class ControllerContext:
         self.topics_ineligible: set[str] = set()
         self.unvoided: set[TopicPartition] = set()  # states from a backup that could not be written yet
         self.ballots = Ballots(self, self._timing)
-        self.absences = Absences(self._timing, lambda partition: partition in self.without_leader)
+        self.absences = Absences(self._timing, self._needs_leader)
         # Indexes over the above.
         self.by_broker: defaultdict[int, set[TopicPartition]] = defaultdict(set)
         self.by_leader: defaultdict[int, set[TopicPartition]] = defaultdict(set)
@@ -70,6 +70,10 @@ class ControllerContext:
 
     def is_live(self, broker: int) -> bool:
         return broker in self.brokers and broker not in self.shutting_down
+
+    def _needs_leader(self, partition: TopicPartition) -> bool:
+        state = self.leadership.get(partition)
+        return partition in self.without_leader or (state is not None and state.leader in self.shutting_down)
 
     def is_replica_online(self, broker: int, partition: TopicPartition, *, or_shutting_down: bool = False) -> bool:
         """The broker is live and the replica's log directory works."""

@@ -23,6 +23,16 @@ def test_a_partition_whose_brokers_were_stopped_is_warned_of_when_they_stay_away
     assert site.caplog.text.count("No leader was elected") == 1
 
 
+def test_a_stopping_leader_without_a_successor_is_warned_of_when_it_stays_away(site):
+    site.isolate_leader()
+    site.pause(60_000)
+    assert site.state.isr == (1,)
+    site.stop(1)
+    assert "No leader was elected" not in site.caplog.text
+    site.pause(31_000)
+    assert site.caplog.text.count("No leader was elected") == 1
+
+
 def test_it_is_not_warned_of_when_they_return(site):
     site.stop(2, 3, 1)
     site.start(2, 3, 1)
