@@ -139,7 +139,7 @@ def stored(tmp_path, monkeypatch):
     return run
 
 
-def test_an_invalid_cell_is_measured_again_alone_and_the_page_gets_the_summary(stored, monkeypatch):
+def test_an_invalid_cell_is_measured_again_alone_and_the_page_gets_the_summary(stored, monkeypatch, tmp_path):
     with pytest.raises(SystemExit, match="1"):
         stored()
 
@@ -152,7 +152,8 @@ def test_an_invalid_cell_is_measured_again_alone_and_the_page_gets_the_summary(s
     assert "median of 4 workloads | 0.90 |" in document
     assert f"worst workload | 0.50 (`{FIXED[3].name}`) |" in document
     assert "| start to serving | s | 0.50 | 3.00 |" in document
-    assert f"| `{FIXED[1].name}` | requests/s | 70.0 / 100 | 0.70 | 7,143 / 5,000 | 10 / 10 |" in document
+    details = (tmp_path / "micro.md").read_text()
+    assert f"| `{FIXED[1].name}` | requests/s | 70.0 / 100 | 0.70 | 7,143 / 5,000 | 10 / 10 |" in details
 
 
 def test_the_summary_counts_a_loss_to_a_compiling_kafka_but_no_win():

@@ -8,6 +8,7 @@ from benchmarks.ordinary._duplicates import tally
 from benchmarks.ordinary._results import Results
 from benchmarks.ordinary._search import highest_rate
 from benchmarks.ordinary._window import latencies
+from tests.support.platforms import linux_only
 
 
 def test_missing_records_count_as_slow():
@@ -29,6 +30,7 @@ def test_the_highest_rate_has_passed_a_long_window(short, long):
     assert 0.8 * long <= found["a second"] <= long < found["upper bound"]
 
 
+@linux_only("/proc/stat")
 def test_rows_survive_a_failure_and_a_later_run(tmp_path):
     file = tmp_path / "rows.json"
     Results(file).measure("loads", "light", "kafka", lambda: {"median ms": 7.0})
@@ -40,6 +42,7 @@ def test_rows_survive_a_failure_and_a_later_run(tmp_path):
 
 
 @pytest.mark.parametrize(("notes", "kept"), [(["", ""], 0), (["compiling", "", ""], 1), (["compiling"] * 4, 2)])
+@linux_only("/proc/stat")
 def test_a_window_is_repeated_while_a_jvm_compiles(tmp_path, monkeypatch, notes, kept):
     monkeypatch.setattr("benchmarks.machine_load.LoadMeter.share", 0)
     windows = ({"number": number, "notes": note} for number, note in enumerate(notes))
