@@ -505,7 +505,11 @@ def test_a_disk_hangs_under_load(site, calls):
     load = IdempotentLoad(cluster.bootstrap, topic, 8)
     try:
         load.wait_progress(20)
+        old = cluster.topic_in(0)
+        cluster.evict(old)
         cluster.disk.hang(calls)
+        # Followers that keep up are served from memory, so they may never read the disk.
+        cluster.connect().send_request(wire.fetch_request(old, 0), wire.FETCH_VERSION)
 
         def has_left():
             assert not write(cluster.brokers[1], healthy[0]).error_code

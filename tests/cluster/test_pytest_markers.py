@@ -85,7 +85,8 @@ def note(*words):
         print(*words, file=file)
 
 def name(self):
-    given = [each.rpartition("=")[2] for each in self._arguments if each.startswith(("--override", "--security"))]
+    chosen = (each for each in self._arguments if "default.retention" not in each)
+    given = [each.rpartition("=")[2] for each in chosen if each.startswith(("--override", "--security"))]
     return "+".join([str(self.brokers), *given])
 
 SharedCluster.__str__ = name
