@@ -28,7 +28,8 @@ def test_many_histories_pass_and_reach_every_kind_of_start():
 def test_the_comparison_finds_a_tree_that_deletes_returned_files(tmp_path):
     for name in ("broker", "controller", "log", "network", "odradek", "tests", "timer"):
         shutil.copytree(ROOT / name, tmp_path / name, symlinks=True)
-    assert list(differences(tmp_path, 0, 4)) == []
+    seeds = 8, 4  # In one of these histories, files return to a log.
+    assert list(differences(tmp_path, *seeds)) == []
     with (tmp_path / "log/partition/_returned.py").open("a") as module:
         module.write("def _set_aside(log, offsets): return False\n")
-    assert ".salvaged" in "".join(differences(tmp_path, 0, 4))
+    assert ".salvaged" in "".join(differences(tmp_path, *seeds))
