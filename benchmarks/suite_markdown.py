@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from benchmarks.charts import figure
@@ -52,6 +53,7 @@ def _sections(results: Results, parts: Mapping[str, Sequence[Row]], of_cells: _L
         # The documents have sections named like some parts, to which they link.
         tables += ["", f"### Results: {name}", "", *(_matrix(each, of_cells) if name == MATRIX.name else table(each))]
     shown = "\n".join(tables)
+    marks = {flag for flags in re.findall(r"\[(.*?)\]", shown) for flag in flags.split(", ")}
     lines = [
         _measured_with(results),
         "Figures are medians of rounds. A rate's ratio is the median of the rounds' ratios of Odradek to Kafka,",
@@ -59,7 +61,7 @@ def _sections(results: Results, parts: Mapping[str, Sequence[Row]], of_cells: _L
     ]
     if "~" in shown:
         lines.append("`~` marks a ratio where the ranges of the two brokers' rounds overlap.")
-    lines += [f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if f"[{flag}]" in shown]
+    lines += [f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if flag in marks]
     for name, text in results.failures.items():
         lines += ["", f"Failed: {name}: {text.splitlines()[-1]}"]
     return "\n".join(lines + tables) + "\n"

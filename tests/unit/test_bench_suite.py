@@ -218,6 +218,12 @@ def test_docs_take_unsettled_figures_and_refuse_invalid_ones(
     assert "100 [unsettled]" in details.read_text()
 
 
+def test_both_marks_of_a_figure_are_explained() -> None:
+    text = markdown(results(replace(FAST, flags={"kafka": ["unsettled", "compiling"]})))
+    assert "`[unsettled]`: " in text
+    assert "`[compiling]`: " in text
+
+
 def test_each_figure_is_published_for_either_users_or_developers() -> None:
     values = {"odradek": 70.0, "kafka": 140.0}
     rate = Row("commit-1-c8", "requests/s", values, True, ratios={"odradek": 0.5})
