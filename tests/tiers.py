@@ -39,8 +39,9 @@ SUITE_BY_FILE = {
 SHARING_FIXTURES = {
     **{f"spark/test_{name}.py": "Spark session" for name in ("batch", "sink", "stream")},
     **{f"contract/test_{name}.py": "Kafka with ACLs" for name in ("acl_matrix", "acls", "quotas")},
+    **{f"docker/test_{name}.py": "Docker engine" for name in ("cluster", "spark_kubernetes")},
 }
-"""Files that run on one worker, so that the JVM of their session fixture starts once."""
+"""Files that run on one worker: the JVM of their session fixture starts once, and no two Docker engines meet."""
 
 ON_BOTH_BROKERS = (
     "contract/",
