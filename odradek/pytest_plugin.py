@@ -16,12 +16,13 @@ import contextlib
 import os
 import re
 import secrets
-import sys
 from collections.abc import Callable, Generator, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
+
+from odradek._member_reports import LeftMembers
 
 if TYPE_CHECKING:
     from odradek._chaos.injections import Injection
@@ -203,7 +204,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", _CHAOS_MARKER)
     config.stash[_CLUSTERS] = {}
     config.stash[_CHANGES] = _Changes()
-    config.pluginmanager.register(_LeftMembers())
+    config.pluginmanager.register(LeftMembers())
     if (workers := _option(config, "kafka_workers")) not in ("shared", "separate"):
         raise pytest.UsageError(f"kafka_workers must be shared or separate, not {workers!r}")
     if seed := _chaos_seeds(config):
@@ -486,50 +487,6 @@ def _report_faults(item: pytest.Item, report: pytest.TestReport) -> None:
 
 
 # ---------------------------------------------------------------------- reports
-
-
-class _LeftMembers:
-    """A plugin that reports the group members of earlier tests. The clusters are asked nothing until a test fails."""
-
-    def __init__(self) -> None:
-        self._running: str | None = None
-        """The current test; None before the first, and during the setup of a fixture that outlives a test."""
-        self._past: list[tuple[int, str | None]] = []
-        self._began_ns: int | None = None
-
-    def _turn_to(self, test: str | None) -> int | None:
-        """Returns the time, or None if no cluster is running."""
-        before, self._running = self._running, test
-        started = sys.modules.get("odradek._calls.started")
-        if started is None or not started.running():
-            return None
-        from odradek.timer.clock import UnfrozenClock
-
-        self._past.append((UnfrozenClock.monotonic_ns(), before))
-        return self._past[-1][0]
-
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_runtest_setup(self, item: pytest.Item) -> None:
-        self._began_ns = self._turn_to(item.nodeid)
-
-    @pytest.hookimpl(hookwrapper=True)
-    def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> Generator[None, None, None]:
-        if request.scope == "function":
-            yield
-            return
-        test = self._running
-        self._turn_to(None)
-        yield
-        self._turn_to(test)
-
-    @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtest_makereport(self) -> Generator[None, Any, None]:
-        report = (yield).get_result()
-        if report.failed and self._began_ns is not None:
-            from odradek._left_members import describe
-
-            if text := describe(self._past, self._began_ns):
-                report.sections.append(("Kafka group members from earlier tests", text))
 
 
 class _Reported:
