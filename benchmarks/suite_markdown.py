@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from benchmarks.charts import figure
 from benchmarks.matrix import _report
 from benchmarks.rounds import flagged
 from benchmarks.suite_parts import MATRIX
-from benchmarks.suite_results import CLIENT, FLAGS, TITLES, Results, Row
+from benchmarks.suite_results import CLIENT, TITLES, Results, Row, legend
 
 _FOR_USERS = ("start-up", "1,000 partitions")
 """The parts that the performance page shows, after the summary of the matrix."""
@@ -30,7 +29,7 @@ def markdown(results: Results) -> str:
 def for_users(results: Results) -> str:
     """The summary of the matrix, and the few parts that help to choose a broker."""
     parts = {name: rows for name, rows in results.parts.items() if name in (MATRIX.name, *_FOR_USERS)}
-    return _sections(results, parts, lambda cells: _report.summary_table(cells, _report.targets_in(cells)))
+    return _sections(results, parts, _report.summary_table)
 
 
 def for_developers(results: Results) -> str:
@@ -53,7 +52,6 @@ def _sections(results: Results, parts: Mapping[str, Sequence[Row]], of_cells: _L
         # The documents have sections named like some parts, to which they link.
         tables += ["", f"### Results: {name}", "", *(_matrix(each, of_cells) if name == MATRIX.name else table(each))]
     shown = "\n".join(tables)
-    marks = {flag for flags in re.findall(r"\[(.*?)\]", shown) for flag in flags.split(", ")}
     lines = [
         _measured_with(results),
         "Figures are medians of rounds. A rate's ratio is the median of the rounds' ratios of Odradek to Kafka,",
@@ -61,7 +59,7 @@ def _sections(results: Results, parts: Mapping[str, Sequence[Row]], of_cells: _L
     ]
     if "~" in shown:
         lines.append("`~` marks a ratio where the ranges of the two brokers' rounds overlap.")
-    lines += [f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if flag in marks]
+    lines += legend(shown)
     for name, text in results.failures.items():
         lines += ["", f"Failed: {name}: {text.splitlines()[-1]}"]
     return "\n".join(lines + tables) + "\n"

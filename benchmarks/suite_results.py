@@ -169,3 +169,9 @@ def changes(results: Results, before: Results) -> Iterator[tuple[str, Row, float
                 was, now = old.values.get("odradek"), row.values.get("odradek")
             if was and now and abs(now / was - 1) > CHANGED:
                 yield part, row, was, now
+
+
+def legend(tables: str) -> list[str]:
+    """A line of Markdown for each of the `FLAGS` that these tables show."""
+    marks = {flag for flags in re.findall(r"\[(.*?)\]", tables) for flag in flags.split(", ")}
+    return [f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if flag in marks]

@@ -14,8 +14,8 @@ from benchmarks.charts import replace_section
 from benchmarks.matrix._cells import FIXED, Cell
 from benchmarks.matrix._clusters import CORES, ODRADEK
 from benchmarks.matrix._measure import Plan
-from benchmarks.matrix._report import cell_table, rates, summary, summary_table, targets_in
-from benchmarks.suite_results import FLAGS, Results, Row
+from benchmarks.matrix._report import cell_table, rates, summary, summary_table
+from benchmarks.suite_results import Results, Row, legend
 from tests.support.paths import ROOT
 
 HEADING = "One process for each core"
@@ -43,17 +43,18 @@ def publish(rows: Sequence[Row], plan: Plan, arguments: Sequence[str], root: Pat
         f"Measured with `python -m benchmarks.matrix {shlex.join(arguments)}` on {run.time[:10]}:",
         f"{run.machine.processor}, Python {run.machine.python}. This is a separate run, so compare only within it.",
     ]
-    for_users = [*origin, "Memory includes the supervisor.", "", *summary_table(rows, targets_in(rows))]
+    for_users = [*origin, "Memory includes the supervisor.", "", *summary_table(rows)]
+    cells = "\n".join(cell_table(rows))
     for_developers = [
         *origin,
         f"Figures are medians of {plan.rounds} alternating rounds of {plan.seconds:g} s.",
         f"All sides have the same partitions and clients. With {CORES.processes} processes, a client splits each",
         "request by leader, and counts it once, when all parts are acknowledged.",
-        *(f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if any(row.has(flag) for row in rows)),
+        *legend(cells),
         *([f"Left out because the machine was busy: {'; '.join(spoiled)}."] if spoiled else []),
         *([f"Not measured on every side: {'; '.join(missing)}."] if missing else []),
         "",
-        *cell_table(rows),
+        cells,
     ]
     replace_section(root / "docs" / "performance" / "README.md", HEADING, "\n".join(for_users))
     replace_section(root / "docs" / "development" / "microbenchmarks.md", HEADING, "\n".join(for_developers))

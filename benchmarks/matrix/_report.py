@@ -93,8 +93,9 @@ def _counted(rows: Sequence[Row], target: str) -> list[Row]:
     return [row for row in rows if "compiling" not in row.flags.get("kafka", ()) or row.ratios.get(target, 1) < 1]
 
 
-def summary_table(rows: Sequence[Row], targets: Sequence[str]) -> Iterator[str]:
+def summary_table(rows: Sequence[Row]) -> Iterator[str]:
     """A Markdown table with a column for each target."""
+    targets = targets_in(rows)
     found = [summary(_counted(rows, each), each) if each != "kafka" else None for each in targets]
     yield table_line("", *(TITLES.get(each, each) for each in targets))
     yield f"|---|{'--:|' * len(targets)}"
@@ -108,7 +109,7 @@ def summary_table(rows: Sequence[Row], targets: Sequence[str]) -> Iterator[str]:
 
 def tables(rows: Sequence[Row]) -> Iterator[str]:
     """The summary and a line for each cell, in Markdown."""
-    yield from summary_table(rows, targets_in(rows))
+    yield from summary_table(rows)
     yield ""
     yield from cell_table(rows)
 

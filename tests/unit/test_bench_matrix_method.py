@@ -159,7 +159,7 @@ def test_an_invalid_cell_is_measured_again_alone_and_the_page_gets_the_summary(s
 def test_the_summary_counts_a_loss_to_a_compiling_kafka_but_no_win():
     def table(*cold):
         flagged = [replace(row, flags={"kafka": ["compiling"]}) for row in cold]
-        return "\n".join(summary_table([*VALID, *flagged], ["odradek", "kafka"]))
+        return "\n".join(summary_table([*VALID, *flagged]))
 
     assert table(*rows(FIXED[3].name, odradek=[900], kafka=[100])) == table()
     assert "worst workload | 0.10" in table(*rows(FIXED[3].name, odradek=[10], kafka=[100]))
