@@ -61,6 +61,7 @@ def test_an_ensemble_loses_its_servers_and_regains_them(embedded, tmp_path):
         assert f"{names[leader]} is running, but outside the quorum" in health(
             cluster, 2, option, "--request-timeout-ms", 3000
         )
+        assert "ZooKeeper probably has no quorum" in health(cluster, 3, "--request-timeout-ms", 3000)
 
         ensemble.start(first)
         ensemble.start(second)

@@ -24,7 +24,7 @@ from odradek.client.errors import CommandError
 from odradek.controller._quorum import machines_of, spare
 from odradek.log.files._salvaged import committed_in
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol._replica_tags import MARK, HeldBack, History, OutsideReplica, carried
@@ -39,6 +39,10 @@ _AT_ONCE = 1_000
 _NAMED = 5
 _FORBIDDEN = (
     "no permission for the cluster (CLUSTER_AUTHORIZATION_FAILED); the health check requires Describe on the cluster"
+)
+_NO_CONFIGS = (
+    "a broker has sent metadata, but none sends the topics' configs, so ZooKeeper probably has no quorum; "
+    "--zookeeper checks its servers"
 )
 _OUTSIDE: dict[int, str] = {
     History.AHEAD: "replicas that are ahead of their leaders stay out of the ISR. To keep their records, as after a "
@@ -223,7 +227,10 @@ def look(client: ClusterClient) -> Picture:
     """Ask everything. Raises CommandError, ApiError and OSError where nobody answers at all, or not to this user; a
     single broker that does not answer is part of the picture."""
     metadata = client.metadata()
-    picture = Picture(metadata, _min_isr(client, sorted(metadata.topics)))
+    try:
+        picture = Picture(metadata, _min_isr(client, sorted(metadata.topics)))
+    except ClusterUnavailable:
+        raise CommandError(_NO_CONFIGS) from None
     if metadata.controller_id in metadata.brokers:
         try:
             picture._running = ongoing(client)
