@@ -12,7 +12,8 @@ COLUMNS = ["key", "value", "topic", "partition", "offset", "timestamp", "timesta
 
 def test_directories_give_what_the_broker_gives(spark: Any, cluster: Cluster, pushdown: None) -> None:
     topic = make_topic(cluster, 2, **{"segment.bytes": "16384"})  # type: ignore[arg-type]
-    fill(cluster, topic, 900, 2, **{"compression.type": "lz4", "batch.num.messages": 20})  # type: ignore[arg-type]
+    # Pieces begin at index entries, and requests that arrive together share one.
+    fill(cluster, topic, 900, 2, **{"compression.type": "lz4", "batch.num.messages": 20, "max.in.flight": 1})
     # Two partitions are on two of the three brokers; a directory without any partition is refused.
     first, *others = (broker.data for broker in cluster.brokers if any(broker.data.glob(f"{topic}-*")))
     directories = ",".join([first.as_uri(), *map(str, others)])
