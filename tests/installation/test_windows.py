@@ -32,7 +32,8 @@ def test_a_cluster_in_a_program(tmp_path):
 
 def test_fixtures(tmp_path):
     tests = "def test_one(kafka_topic): pass\ndef test_three(kafka_cluster): pass\ndef test_without(): pass\n"
-    _, shown, _ = run(write(tmp_path, {"test_it.py": WINDOWS + tests}), "-m", "pytest", "-q", "-rN")
+    options = "-q", "-rN", "-p", "no:asyncio"  # on Python 3.14, that plugin would import a module of the real Windows
+    _, shown, _ = run(write(tmp_path, {"test_it.py": WINDOWS + tests}), "-m", "pytest", *options)
     assert shown.splitlines().count(f"odradek: {MESSAGE}") == 2
     assert "1 passed, 2 errors" in shown
     assert "ModuleNotFoundError" not in shown
