@@ -20,6 +20,7 @@ from odradek.dev.polling import wait_until
 from odradek.log.files.properties_text import parse_properties
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, ROOT
+from tests.support.deliveries import delivery_error
 from tests.support.dev_command import Command
 
 PUBLIC = {"ca.pem"}
@@ -69,11 +70,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
 
 def produce(config: dict[str, Any], topic: str) -> KafkaError | None:
     """One record; the error of its report."""
-    errors: list[KafkaError | None] = []
-    producer = Producer({**config, "message.timeout.ms": 30_000})
-    producer.produce(topic, b"one", on_delivery=lambda error, _: errors.append(error))
-    assert producer.flush(40) == 0
-    return errors[0]
+    return delivery_error(Producer({**config, "message.timeout.ms": 30_000}), topic, b"one")
 
 
 def first_record(config: dict[str, Any], topic: str) -> Any:

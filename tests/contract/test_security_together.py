@@ -23,6 +23,7 @@ from tests.contract.test_sasl import alter, upsertion
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK
+from tests.support.deliveries import delivery_error
 from tests.support.guarded import ADMIN, Guarded, bearer, by_token, running_guarded, scram, seen_topics
 from tests.support.prerequisites import require
 
@@ -272,13 +273,8 @@ def test_confluent_kafka_is_told_what_it_may_not(guarded: Guarded) -> None:
         "ssl.ca.pem": guarded.authority.pem,
     }
     producer = Producer(settings)
-    seen: list[KafkaError | None] = []
-    for topic in (topic_of("scram"), "closed"):
-        producer.produce(topic, b"by confluent", on_delivery=lambda error, _: seen.append(error))
-        assert producer.flush(60) == 0
-    assert seen[0] is None
-    assert seen[1] is not None
-    assert seen[1].code() == KafkaError.TOPIC_AUTHORIZATION_FAILED
+    assert delivery_error(producer, topic_of("scram"), b"by confluent") is None
+    assert delivery_error(producer, "closed", b"by confluent").code() == KafkaError.TOPIC_AUTHORIZATION_FAILED
     for group_id, topic, code in (
         ("team-1", topic_of("scram"), None),
         ("others", topic_of("scram"), KafkaError.GROUP_AUTHORIZATION_FAILED),

@@ -23,6 +23,7 @@ from tests.docker.engine import BASE_TAG, JAVA_TAG, Engine
 from tests.docker.including import Including
 from tests.docker.stack import SERVICES, Load, Stack, busy
 from tests.support.cluster import CLOCK, ROOT
+from tests.support.deliveries import delivery_error
 from tests.support.polling import eventually
 from tests.support.registry import Rest, avro
 
@@ -205,11 +206,7 @@ def test_life_of_the_cluster(stack: Stack, spark_wheelhouse: Callable[[], None])
 
 
 def produce(config: dict[str, Any], topic: str) -> KafkaError | None:
-    errors: list[KafkaError | None] = []
-    producer = Producer({**config, "message.timeout.ms": 30_000})
-    producer.produce(topic, b"three apples", on_delivery=lambda error, _: errors.append(error))
-    assert producer.flush(40) == 0
-    return errors[0]
+    return delivery_error(Producer({**config, "message.timeout.ms": 30_000}), topic, b"three apples")
 
 
 def test_a_secured_cluster(secured: Stack, tmp_path: Path) -> None:
