@@ -192,7 +192,7 @@ def refusal(terminal, python):
     error = terminal.run(COMMANDS["topic-report"], status=1, PYSPARK_PYTHON=str(python)).stderr
     assert "Traceback" not in error
     assert "\tat " not in error
-    return error.splitlines()[-1]
+    return [line for line in error.splitlines() if " WARN " not in line][-1]  # the JVM may log while it ends
 
 
 def test_executors_that_lack_libraries(terminal, tmp_path):
