@@ -273,8 +273,8 @@ def test_confluent_kafka_is_told_what_it_may_not(guarded: Guarded) -> None:
         "ssl.ca.pem": guarded.authority.pem,
     }
     producer = Producer(settings)
-    assert delivery_error(producer, topic_of("scram"), b"by confluent") is None
-    assert delivery_error(producer, "closed", b"by confluent").code() == KafkaError.TOPIC_AUTHORIZATION_FAILED
+    assert delivery_error(producer, topic_of("scram"), b"by confluent", 60) is None
+    assert delivery_error(producer, "closed", b"by confluent", 60).code() == KafkaError.TOPIC_AUTHORIZATION_FAILED
     for group_id, topic, code in (
         ("team-1", topic_of("scram"), None),
         ("others", topic_of("scram"), KafkaError.GROUP_AUTHORIZATION_FAILED),
