@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from odradek.timer.clock import UnfrozenClock
+
 
 class LeftMembers:
     """A plugin that reports the group members of earlier tests. The clusters are asked nothing until a test fails."""
@@ -24,8 +26,6 @@ class LeftMembers:
         started = sys.modules.get("odradek._calls.started")
         if started is None or not started.running():
             return None
-        from odradek.timer.clock import UnfrozenClock
-
         self._past.append((UnfrozenClock.monotonic_ns(), before))
         return self._past[-1][0]
 

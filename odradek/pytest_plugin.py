@@ -6,7 +6,8 @@ own on it), `kafka_cluster` (three brokers of the test's own, to be killed and p
 share one and run together. `kafka.client_config` is what clients of it need. `schema_registry` is the registry of
 the test's `kafka` cluster.
 
-pytest imports this module at every start, so what a cluster needs is imported by the fixtures.
+pytest imports this module at every start, so what a cluster needs is imported by the fixtures. The exceptions are
+JSON, the clock and randomness: an import during a test could bind that test's mock for good.
 """
 
 from __future__ import annotations
@@ -15,7 +16,6 @@ import argparse
 import contextlib
 import os
 import re
-import secrets
 from collections.abc import Callable, Generator, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 
 from odradek._member_reports import LeftMembers
+from odradek.dev._unmocked import random_hex
 
 if TYPE_CHECKING:
     from odradek._chaos.injections import Injection
@@ -377,7 +378,7 @@ def kafka_topic(request: pytest.FixtureRequest, kafka: Cluster) -> Iterator[str]
     """The name of a unique topic, deleted after the test."""
     from odradek.errors import ClusterError
 
-    name = f"{re.sub('[^A-Za-z0-9._-]+', '-', request.node.name)[:_NAME_LENGTH]}-{secrets.token_hex(4)}"
+    name = f"{re.sub('[^A-Za-z0-9._-]+', '-', request.node.name)[:_NAME_LENGTH]}-{random_hex(4)}"
     kafka.create_topic(name, -1)  # as many partitions as num.partitions of the marker's config says
     yield name
     try:
@@ -525,7 +526,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     if report.when == "call" and not item.stash.get(_IS_IN_BODY, False):
         _report_faults(item, report)
     if report.failed:
-        report.sections += _log_sections(item.config)
+        with contextlib.suppress(Exception):  # the test's mocks of files are still in place
+            report.sections += _log_sections(item.config)
 
 
 def _log_sections(config: pytest.Config) -> list[tuple[str, str]]:

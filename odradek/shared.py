@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
-import json
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict
@@ -13,6 +12,7 @@ from typing import Any
 
 from odradek._calls import started
 from odradek.cluster import Cluster, Fault
+from odradek.dev._unmocked import from_json, to_json
 from odradek.errors import ClusterError, InvalidFaultError
 from odradek.supervisor import Address, Connection
 
@@ -58,8 +58,8 @@ class SharedCluster(Cluster):
             if not self.was_running:
                 super().start(timeout)
                 assert self._process is not None
-                with open(self._note, "w", opener=_private) as file:
-                    json.dump(asdict(self._process.address), file)
+                with open(self._note, "wb", opener=_private) as file:
+                    file.write(to_json(asdict(self._process.address)))
                 self._process.leave()
                 self._process = None
         if self.was_running and self._wants_registry:
@@ -83,8 +83,8 @@ class SharedCluster(Cluster):
 
     def _join(self) -> bool:
         try:
-            with self._note.open() as file:
-                address = Address(**json.loads(file.read(_MAX_BYTES)))
+            with self._note.open("rb") as file:
+                address = Address(**from_json(file.read(_MAX_BYTES)))
             connection = Connection(address)
         except (OSError, ValueError, TypeError, ClusterError):
             return False

@@ -7,9 +7,7 @@ the last connection to it has gone, however its owner ended.
 from __future__ import annotations
 
 import contextlib
-import json
 import os
-import secrets
 import signal
 import socket
 import subprocess
@@ -24,6 +22,7 @@ from odradek._calls.advice import for_python
 from odradek.dev._program import ODRADEK
 from odradek.dev._template.fork import Fork
 from odradek.dev._template.owner import TEMPLATE
+from odradek.dev._unmocked import from_json, random_hex, to_json
 from odradek.errors import ClusterError, unsupported_platform
 
 _HOST = "127.0.0.1"
@@ -68,8 +67,8 @@ class Connection:
         A signal handler may raise at any point, as pytest-timeout's does. The next call then sends the rest of this
         request and skips its answer.
         """
-        call = secrets.token_hex(8)  # no counter, which a forked process would repeat
-        request = json.dumps({"call": call, "do": do, **arguments}).encode() + b"\n"
+        call = random_hex(8)  # no counter, which a forked process would repeat
+        request = to_json({"call": call, "do": do, **arguments}) + b"\n"
         if len(request) > _MAX_REQUEST_BYTES:
             raise ClusterError(f"the arguments are larger than {_MAX_REQUEST_BYTES:,} bytes")
         try:
@@ -80,13 +79,13 @@ class Connection:
                 line = self._answer_to(call)
         except (OSError, ValueError) as error:
             raise ClusterError(f"the cluster's supervisor does not respond: {error}") from error
-        answer = json.loads(line)
+        answer = from_json(line)
         if "error" in answer:
             raise ClusterError(for_python(answer["error"]))
         return answer["ok"]
 
     def _answer_to(self, call: str) -> bytearray:
-        head = json.dumps({"call": call}).encode()[:-1]
+        head = to_json({"call": call})[:-1]
         while (start := self._received.find(head)) < 0 or (end := self._received.find(b"\n", start)) < 0:
             if not (chunk := self._socket.recv(65_536)):
                 raise ClusterError("the cluster has exited")
@@ -117,7 +116,7 @@ class SupervisorProcess:
         """Returns once it listens. Raises ClusterError."""
         if problem := unsupported_platform():
             raise ClusterError(problem)
-        token = secrets.token_hex(16)
+        token = random_hex(16)
         self._owner = os.getpid()
         self._errors = tempfile.TemporaryFile()  # noqa: SIM115 (for as long as the process)
         reader, writer = os.pipe()
@@ -132,7 +131,7 @@ class SupervisorProcess:
             raise ClusterError(
                 self.errors().removeprefix("odradek: ") or "the cluster's supervisor exited during startup"
             )
-        self.address = Address(json.loads(line)["port"], token, self._process.pid)
+        self.address = Address(from_json(line)["port"], token, self._process.pid)
 
     @property
     def is_running(self) -> bool:

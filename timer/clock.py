@@ -4,8 +4,10 @@ Everything else is given a `Clock`. Daemons use `SystemClock`; tests and the sim
 moves only when they say so.
 """
 
+import sys
 import threading
 import time
+from functools import partial
 from typing import Protocol
 
 from odradek.timer._never import is_never
@@ -61,14 +63,16 @@ class SystemClock:
 
 
 class UnfrozenClock(SystemClock):
-    """For deadlines in a user's process, where a library such as freezegun may have stopped `time.monotonic`."""
+    """For deadlines in a user's process, where a mock or a library such as freezegun may have stopped `time.monotonic`.
+
+    Its source is bound when this module is imported.
+    """
 
     def monotonic_ms(self) -> int:
         return self.monotonic_ns() // 1_000_000
 
-    @staticmethod
-    def monotonic_ns() -> int:
-        return time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+    if sys.platform != "win32":
+        monotonic_ns = staticmethod(partial(time.clock_gettime_ns, time.CLOCK_MONOTONIC))
 
 
 class ManualClock:

@@ -16,6 +16,8 @@ from odradek._chaos.bodies import NAME, slot_of
 PLAN, REPORTS = "plan.json", "reports.jsonl"
 _FLAGS_OFF: Final = "usepdb trace stepwise stepwise_skip stepwise_reset pastebin update_snapshots store_durations"
 """No later argument can turn these options off."""
+_encode: Final = json.JSONEncoder(default=str, skipkeys=True).encode
+"""Bound here, because a report is written while its test's mocks are in place."""
 
 
 class PlannedSession:
@@ -51,4 +53,4 @@ class PlannedSession:
             data = self._config.hook.pytest_report_to_serializable(config=self._config, report=report)
             data.pop("node", None)  # pytest-xdist's handle of the worker
             with (self._directory / REPORTS).open("a") as file:
-                file.write(json.dumps(data, default=str, skipkeys=True) + "\n")
+                file.write(_encode(data) + "\n")

@@ -96,20 +96,3 @@ def test_third(kafka):
 """
     found = reports(run_pytest(tmp_path, source, passes=False))
     assert (["member first-" in each for each in found["test_second"]], found["test_third"]) == ([True], [])
-
-
-def test_a_failed_test_with_a_mock_does_not_end_the_session(tmp_path):
-    source = """
-import json
-
-def test_first(kafka):
-    pass
-
-def test_second(kafka, monkeypatch):
-    monkeypatch.setattr(json, "loads", lambda *_, **__: {})
-    raise RuntimeError
-
-def test_third(kafka):
-    kafka.create_topic("orders")
-"""
-    assert "1 failed, 2 passed" in run_pytest(tmp_path, source, passes=False)

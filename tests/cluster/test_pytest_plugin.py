@@ -220,13 +220,14 @@ def test_a_report_without_temporary_directories(project: Path) -> None:
     assert "log of Kafka broker 2" in shown
 
 
-def test_nothing_is_imported_when_unused(project: Path) -> None:
+def test_little_is_imported_when_unused(project: Path) -> None:
     source = """
 import sys
 
 def test_nothing():
     ours = [name for name in sys.modules if name.split(".")[0] in ("odradek", "kazoo", "network")]
-    assert sorted(ours) == ["odradek", "odradek.pytest_plugin"]
+    modules = "_member_reports dev dev._unmocked pytest_plugin timer timer._never timer.clock".split()
+    assert sorted(ours) == ["odradek", *(f"odradek.{each}" for each in modules)]
 """
     assert "1 passed" in run_pytest(project, source)
 

@@ -132,8 +132,7 @@ THREADS = {
 CHANCE = {
     "timer/chance.py": 1,
     # In a user's process: names of topics, the token of a control connection.
-    "odradek/pytest_plugin.py": 1,
-    "odradek/supervisor.py": 2,
+    "odradek/dev/_unmocked.py": 1,
     "odradek/cli/_services/dev.py": 1,
     "spark_jobs/_writing/unfinished.py": 1,  # the token of a write
     # What nobody may foresee, whatever is handed in.

@@ -6,11 +6,12 @@ the server reports STARTED, and at last the keeper reports ENDED. The owner then
 
 from __future__ import annotations
 
-import json
 import os
 import socket
 import struct
 from typing import NamedTuple
+
+from odradek.dev._unmocked import from_json, to_json
 
 READY, STARTED, ENDED = range(3)
 """The number in a report of STARTED is the server's process id, and in one of ENDED its exit status."""
@@ -32,7 +33,7 @@ class Order(NamedTuple):
     """Whether the server ends with its owner."""
 
     def send(self, channel: socket.socket) -> None:
-        body = json.dumps([self.command, self.environment, list(self.descriptors), self.tied]).encode()
+        body = to_json([self.command, self.environment, list(self.descriptors), self.tied])
         send_descriptors(channel, _SIZE.pack(len(body)), [self.directory, *self.descriptors.values()])
         channel.sendall(body, socket.MSG_NOSIGNAL)
 
@@ -41,7 +42,7 @@ class Order(NamedTuple):
         """Raises an error if the owner has given up."""
         size, (directory, *received), _, _ = socket.recv_fds(channel, _SIZE.size, _MAX_DESCRIPTORS)
         with channel.makefile("rb") as file:
-            command, environment, numbers, tied = json.loads(file.read(*_SIZE.unpack(size)))
+            command, environment, numbers, tied = from_json(file.read(*_SIZE.unpack(size)))
         return cls(command, environment, directory, dict(zip(numbers, received, strict=True)), tied)
 
     def close(self) -> None:
