@@ -37,6 +37,8 @@ SESSIONS_RELEASE = "11d0706"
 RESERVE_RELEASE = "8bb7b05"
 # The first that drains a leader and forks the servers of test clusters. It adds no format.
 DRAINS_RELEASE = "be23347"
+# The first with isolation, and with the claims of Spark's tasks.
+CLAIMS_RELEASE = "02057fe"
 RELEASES = [
     JAVA_RELEASE,
     EMBEDDED_RELEASE,
@@ -48,6 +50,7 @@ RELEASES = [
     SESSIONS_RELEASE,
     RESERVE_RELEASE,
     DRAINS_RELEASE,
+    CLAIMS_RELEASE,
 ]
 FIXTURES = GOLDEN / "releases"
 
