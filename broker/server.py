@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from odradek._platform import IS_WINDOWS
 from odradek.broker._broker_ids import checked_id, generated_id
 from odradek.broker._departure import Departure
 from odradek.broker._succession import Succession
@@ -223,7 +224,7 @@ class BrokerServer:
         for line in (*warnings(config.originals), *share_warnings(config), *(e.warning for e in config.listeners)):
             if line is not None:
                 logger.warning("%s", line)
-        if not reports_evictions():
+        if not reports_evictions() and not IS_WINDOWS:  # the manual says so once, for all of Windows
             logger.warning(
                 "this system does not report evictions from the page cache, since cachestat and mincore are both "
                 "missing or filtered. Records are still checked before they are sent, but damage on the disk within "

@@ -12,6 +12,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
+from odradek._platform import IS_WINDOWS
 from odradek.broker._command_line import parse_overrides as parse_overrides
 from odradek.broker._command_line import refuse, warn_of_unknown
 from odradek.broker._exit_codes import WRONG_CONFIGURATION as WRONG_CONFIGURATION
@@ -78,7 +79,7 @@ def _run(config: KafkaConfig, make_server: Callable[..., BrokerServer]) -> int:
     gc.set_threshold(*_GC_THRESHOLDS)
     sys.setswitchinterval(_SWITCH_INTERVAL_S)
     stop = catch_stop_signals()
-    if FALLBACK_NOTICE is not None:
+    if FALLBACK_NOTICE is not None and not IS_WINDOWS:  # which has no C module
         logger.warning("%s", FALLBACK_NOTICE)
     server = make_server(config, must_stop=stop.has_come)
     Worker("watchdog", server.watch, server.clock).start()  # runs until the process exits

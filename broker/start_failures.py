@@ -7,12 +7,13 @@ it happened.
 from __future__ import annotations
 
 import errno
-import os
 import re
 import socket
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import os
 from odradek.broker.cluster.feature_listener import IncompatibleFeaturesError
 from odradek.broker.config._stored_refusal import StoredConfigError
 from odradek.broker.config.broker_keys import BROKER_KEYS, synonyms_of
@@ -142,6 +143,8 @@ def _os_error(error: OSError, config: KafkaConfig) -> str | None:
             f"{error.strerror or error}; use a local address in listeners, and put the address that clients use in "
             "advertised.listeners"
         )
+    if isinstance(error, ForbiddenPortError) and IS_WINDOWS:
+        return f"{error.strerror or error}; Hyper-V or WSL may have reserved this port, so choose another"
     if isinstance(error, ForbiddenPortError):
         return f"{error.strerror or error}; use a port of 1024 or higher in listeners"
     if error.errno in _DISK:

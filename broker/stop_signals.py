@@ -8,10 +8,10 @@ neither problem: the interpreter writes it whatever thread the signal comes to, 
 
 from __future__ import annotations
 
-import os
 import signal
 
-STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+from odradek._platform.processes import STOP_SIGNALS as STOP_SIGNALS
+from odradek._platform.processes import read_signals, signal_pipe
 
 
 class StopSignals:
@@ -23,7 +23,7 @@ class StopSignals:
 
     def wait(self) -> None:
         """Until one has come."""
-        while os.read(self._reader, 1)[0] not in STOP_SIGNALS:
+        while read_signals(self._reader, 1)[0] not in STOP_SIGNALS:
             pass
 
     def has_come(self) -> bool:
@@ -40,10 +40,7 @@ def catch_stop_signals() -> StopSignals:
 
     To be called from the main thread, once.
     """
-    reader, writer = os.pipe()
-    os.set_blocking(writer, False)
-    signal.set_wakeup_fd(writer, warn_on_full_buffer=False)
-    signals = StopSignals(reader)
+    signals = StopSignals(signal_pipe())
     for number in STOP_SIGNALS:
         signal.signal(number, lambda *_: signals.note())
     return signals

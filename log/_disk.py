@@ -1,19 +1,20 @@
 """System calls on files: forcing one to the disk, and noting the calls in progress, so that one that hangs is found.
 
-It imports nothing of the project, so that `network` and `controller` may use it.
+It imports nothing of `log`, so that `network` and `controller` may use it.
 """
 
 from __future__ import annotations
 
 import errno
-import os
 import sys
 import threading
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
-if sys.platform != "win32":  # the modules that use this one must be importable there
+from odradek._platform.files import os
+
+if sys.platform != "win32":
     import fcntl
 
 _NOT_OFFERED = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
@@ -84,8 +85,10 @@ def path_of(file: Any) -> str:
     """The absolute path of a path or descriptor, without asking its disk. Empty if the system does not tell."""
     if not isinstance(file, int):
         return os.path.abspath(os.fsdecode(file))
+    if sys.platform == "win32":
+        return os.PATHS.get(file, "")
     try:
-        if sys.platform != "win32" and (get_path := getattr(fcntl, "F_GETPATH", None)) is not None:
+        if (get_path := getattr(fcntl, "F_GETPATH", None)) is not None:
             return os.fsdecode(fcntl.fcntl(file, get_path, bytes(_PATH_BYTES)).partition(b"\0")[0])
         return os.readlink(f"/proc/self/fd/{file}")
     except OSError:

@@ -6,7 +6,6 @@ Its standard input is a socket, on which each request follows its length.
 from __future__ import annotations
 
 import os
-import resource
 import signal
 import struct
 import sys
@@ -15,6 +14,9 @@ from contextlib import suppress
 from typing import BinaryIO
 
 from odradek.log.helper_process import leave_signals_to_the_broker
+
+if sys.platform != "win32":
+    import resource
 
 MEMORY_BYTES = 512 << 20
 OUT_OF_MEMORY = 3

@@ -8,6 +8,8 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from odradek._platform.sockets import REUSE_ADDRESS
+
 AddressInfo = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
 
 
@@ -47,7 +49,7 @@ def check_wildcard(port: int, family: socket.AddressFamily) -> None:
         return
     try:
         with socket.socket(family) as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, REUSE_ADDRESS)
             probe.bind(("", port))
     except OSError as error:
         if error.errno == errno.EADDRINUSE:

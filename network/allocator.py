@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import ctypes
-import resource
+import sys
 from collections.abc import Callable
+
+if sys.platform != "win32":
+    import resource
 
 _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
@@ -19,6 +22,8 @@ _QUIET_S = 0.1
 
 
 def _glibc() -> ctypes.CDLL | None:
+    if sys.platform == "win32":
+        return None
     try:
         library = ctypes.CDLL(None)
     except OSError:
@@ -63,6 +68,8 @@ class QuietTrim:
 
     def check(self) -> None:
         """To be called every `TRIM_CHECK_MS`."""
+        if sys.platform == "win32":
+            return
         used_s = self._cpu_seconds()
         is_busy = used_s - self._seen_s >= _QUIET_S
         if self._was_busy and not is_busy and self._library is not None:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import os
 import stat
 
+from odradek._platform.files import os
 from odradek.network._input_limits import LimitError, read_at_most
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import sys
 
+from odradek._platform import ALTERNATIVE
+
 
 class ClusterError(Exception):
     """A cluster could not be started, or did not do what it was asked; the message says why."""
@@ -27,4 +29,11 @@ class ClusterConfigWarning(UserWarning):
 
 def unsupported_platform() -> str | None:
     """Why brokers and commands cannot run on this system; None if they can."""
-    return "Windows is not supported; use WSL or the container image" if sys.platform == "win32" else None
+    if sys.platform == "win32":
+        if sys.getwindowsversion().major < 10:
+            return f"Windows before version 10 is not supported; {ALTERNATIVE}"
+        try:
+            import win32file  # noqa: F401
+        except ImportError as error:
+            return f"pywin32 cannot be loaded ({error}); install it again, or {ALTERNATIVE}"
+    return None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict
@@ -11,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from odradek._calls import started
+from odradek._platform.files import fcntl
 from odradek.cluster import Cluster, Fault
 from odradek.dev._unmocked import from_json, to_json
 from odradek.errors import ClusterError, InvalidFaultError

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from odradek._calls.advice import for_python
+from odradek._platform.processes import start_program
 from odradek.dev._program import ODRADEK
 from odradek.dev._template.fork import Fork
 from odradek.dev._template.owner import TEMPLATE
@@ -169,6 +170,6 @@ def _launch(arguments: Sequence[str], token: str, output: int, errors: int) -> F
     command = [sys.executable, *ODRADEK[1:], "dev", "--control", *arguments]  # `sys.executable` may have changed
     environment = {**os.environ, _TOKEN: token}
     TEMPLATE.prepare()
-    return TEMPLATE.fork(command, environment, {1: output, 2: errors}, is_supervisor=True) or subprocess.Popen(
-        command, stdin=subprocess.DEVNULL, stdout=output, stderr=errors, env=environment, start_new_session=True
+    return TEMPLATE.fork(command, environment, {1: output, 2: errors}, is_supervisor=True) or start_program(
+        command, output, errors, environment
     )

@@ -17,7 +17,7 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-PACKAGES = ("_compat", "client", "log", "network", "schemas", "spark_jobs", "timer")
+PACKAGES = ("_compat", "_platform", "client", "log", "network", "schemas", "spark_jobs", "timer")
 MODULES = ("_odradek_aliases.py", "pyspark_odradek.py", "pyspark_odradek_segments.py")
 _FUTURE = b"from __future__ import annotations\n"
 # No installer has checked the zip's Python or its libraries.

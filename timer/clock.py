@@ -71,7 +71,9 @@ class UnfrozenClock(SystemClock):
     def monotonic_ms(self) -> int:
         return self.monotonic_ns() // 1_000_000
 
-    if sys.platform != "win32":
+    if sys.platform == "win32":
+        monotonic_ns = staticmethod(time.perf_counter_ns)  # all processes share it, and it has no steps of 15.6 ms
+    else:
         monotonic_ns = staticmethod(partial(time.clock_gettime_ns, time.CLOCK_MONOTONIC))
 
 

@@ -13,6 +13,7 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from odradek._platform.files import long_path, plain_path
 from odradek.broker.replication._health.reports import outside_replicas
 from odradek.broker.replication._repair.compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
@@ -66,7 +67,7 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     tiering = broker.tiering if call.request.include_tiers else None
     results = []
     for directory in broker.config.log_dirs:
-        path = os.path.abspath(directory)
+        path = long_path(directory)
         if path in live:
             result = _space(disks[path], disks.reserves, with_inodes=call.request.include_file_systems)
         else:
@@ -79,6 +80,7 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
                 space = disks.reserves.space(path)
                 result.reserved_bytes = space.reserve
                 result.resumes_at_bytes = space.resumes_at if disks[path].state.is_full else 0
+        result.log_dir = plain_path(path)
         results.append(result)
     response = DescribeLogDirsResponse(results=results)
     if tiering is not None:

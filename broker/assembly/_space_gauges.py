@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 from functools import partial
 
+from odradek._platform.files import os
 from odradek.broker.assembly._bounded_reads import BoundedReads
 from odradek.broker.gauge_family import NO_VALUE
 from odradek.broker.requests.context import BrokerContext

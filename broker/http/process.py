@@ -8,7 +8,7 @@ without the library.
 from __future__ import annotations
 
 import os
-import resource
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,14 +16,20 @@ from prometheus_client import CollectorRegistry, GCCollector, PlatformCollector,
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+if sys.platform != "win32":
+    import resource
+
+    _TICKS = os.sysconf("SC_CLK_TCK")
+
 _PROC = Path("/proc/self")
-_TICKS = os.sysconf("SC_CLK_TCK")
 
 
 class ProcessFigures(Collector):
     """Memory, CPU and open files; nothing where there is no `/proc`."""
 
     def collect(self) -> Iterator[Metric]:
+        if sys.platform == "win32":
+            return
         try:
             # From the third field on, for the name in the second may hold anything (proc(5)).
             stat = (_PROC / "stat").read_bytes().rpartition(b")")[2].split()

@@ -16,6 +16,7 @@ from http import HTTPStatus
 
 import h11
 
+from odradek._platform.sockets import run_loop
 from odradek.broker.http.messages import Handler, HttpRequest, HttpResponse, text_response
 from odradek.network.addresses import create_server, listen_on
 from odradek.timer.clock import SystemClock
@@ -105,7 +106,7 @@ class HttpServer:
 
     def _run(self) -> None:
         try:
-            asyncio.run(self._serve())
+            run_loop(self._serve())
         except OSError as error:
             self._failure = error
             logger.error("the HTTP server stopped: %s", error)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import socket
 from contextlib import suppress
@@ -11,6 +10,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import os
 from odradek.log._directory.life_note import boot_id
 from odradek.log._disk import watched, watched_close
 
@@ -33,6 +34,8 @@ def file_system_name(device: int) -> str:
 
 def sync_file_system(path: str) -> None:
     """Write out what any process has left in the page cache. A failure is left for the syncs of the logs to find."""
+    if IS_WINDOWS:  # it has no such call for an ordinary user
+        return
     if (syncfs := getattr(CDLL(None), "syncfs", None)) is None:
         os.sync()
         return
@@ -51,7 +54,7 @@ def may_use_reserved_blocks(path: str) -> bool:
     container, hides its upper layer. That is taken for ext4 if it counts inodes, which btrfs does not.
     """
     with suppress(OSError, ValueError):
-        if Path("/proc/self/uid_map").read_text().split() != _HOSTS_USERS:
+        if IS_WINDOWS or Path("/proc/self/uid_map").read_text().split() != _HOSTS_USERS:
             return False
         device = watched(os.stat, path).st_dev
         for line in Path("/proc/self/mountinfo").read_text(errors="replace").splitlines():

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 import logging
-import os
 
+from odradek._platform.files import fcntl, os
 from odradek.log._directory.stored_offsets import StoredOffsets
 from odradek.log._disk import full_sync, watched_close
 from odradek.log.errors import LogError

@@ -11,13 +11,13 @@ never synced, since it means nothing after a reboot.
 from __future__ import annotations
 
 import errno
-import fcntl
 import json
-import os
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import fcntl, os
 from odradek.log._disk import watched, watched_close, watched_read
 from odradek.log.files.handles import unlink_if_exists
 
@@ -28,6 +28,8 @@ _SIZE = 512
 
 def boot_id() -> str | None:
     """Returns what identifies this run of the kernel, also in a container. Only Linux has it."""
+    if IS_WINDOWS:
+        return None
     try:
         return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip() or None
     except OSError:

@@ -5,7 +5,6 @@ Any call on a directory may hang, so a thread that also serves other directories
 
 from __future__ import annotations
 
-import os
 import threading
 from collections import Counter, deque
 from collections.abc import Collection, Hashable, Iterator
@@ -15,6 +14,7 @@ from enum import Enum
 from functools import partial
 from typing import Any, Final, cast
 
+from odradek._platform.files import os
 from odradek.log._directory.admission import (
     CHECK_MS,
     GO,

@@ -14,7 +14,6 @@ other processes write, so samples are frequent near the reserve.
 from __future__ import annotations
 
 import logging
-import os
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -22,6 +21,7 @@ from functools import partial
 from itertools import count
 from typing import Final, NamedTuple, Protocol
 
+from odradek._platform.files import os
 from odradek.log._directory.file_system import (
     file_system_name,
     may_use_reserved_blocks,

@@ -8,14 +8,14 @@ Only the wait for a lock has a deadline: a call to a file system that hangs cann
 from __future__ import annotations
 
 import errno
-import fcntl
 import hashlib
-import os
 import zlib
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import OPENER, fcntl, long_path, os, read_bytes
 from odradek.log._directory.files import LOST_AND_FOUND
 from odradek.log._disk import full_sync
 from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, is_name, names_of, names_of_prefix
@@ -37,7 +37,7 @@ class FolderStore:
     """See `Store`."""
 
     def __init__(self, root: str | os.PathLike[str], clock: Clock, timeout_ms: int) -> None:
-        self._root = Path(root)
+        self._root = Path(long_path(root) if IS_WINDOWS else root)
         self._own = self._root / _OWN_FOLDER
         self._clock = clock
         self._timeout_ms = timeout_ms
@@ -51,14 +51,14 @@ class FolderStore:
     def get(self, key: str) -> Stored:
         path = self._path(key)
         with self._reading(key):
-            data = path.read_bytes()
+            data = read_bytes(path)
             # The writer may not have synced its rename yet, and a replica deletes local data on the strength of this.
             _sync_if_possible(path.parent)
         return Stored(data, _version_of(data))
 
     def get_range(self, key: str, start: int, length: int) -> bytes:
         path = self._path(key)
-        with self._reading(key), path.open("rb") as file:
+        with self._reading(key), open(path, "rb", opener=OPENER) as file:
             available = os.fstat(file.fileno()).st_size - start
             file.seek(start)
             return file.read(max(0, min(length, available)))
@@ -75,7 +75,7 @@ class FolderStore:
         with self._writing(key), self._temporary(data) as temporary:
             with self._locked(key):
                 try:
-                    found = _version_of(path.read_bytes())
+                    found = _version_of(read_bytes(path))
                 except _ABSENT:
                     self._check_root()
                     found = None
@@ -92,7 +92,7 @@ class FolderStore:
         with self._writing(keys[0]):
             for key, path in paths.items():
                 with self._locked(key), suppress(*_ABSENT):
-                    path.unlink()
+                    os.unlink(path)
             for folder in {path.parent for path in paths.values()}:
                 _sync_if_possible(self._remove_empty(folder))
             self._check_root()
@@ -155,13 +155,13 @@ class FolderStore:
             if name.startswith(_TEMPORARY):
                 with suppress(FileNotFoundError, PermissionError), _claimed(self._own / name, 0) as fd:
                     if fd is not None:
-                        (self._own / name).unlink()
+                        os.unlink(self._own / name)
 
     @contextmanager
     def _temporary(self, data: bytes | bytearray | memoryview) -> Iterator[Path]:
         """A synced file with `data`, which is removed unless it has been renamed."""
         for number in range(_MAX_WRITERS):
-            path = self._own / f"{_TEMPORARY}{os.getuid()}-{number}"
+            path = self._own / f"{_TEMPORARY}{0 if IS_WINDOWS else os.getuid()}-{number}"
             with _claimed(path, os.O_CREAT) as fd:
                 if fd is None:
                     continue
@@ -172,7 +172,7 @@ class FolderStore:
                     yield path
                 finally:
                     if _is_named(fd, path):
-                        path.unlink()
+                        os.unlink(path)
                 return
         raise StoreError(f"{self} has {_MAX_WRITERS} writes in progress")
 
@@ -199,7 +199,7 @@ class FolderStore:
                         (folder / name).mkdir()
                     fsync_directory(folder)  # also if it existed: its creator may not have got that far
                     folder /= name
-                temporary.rename(path)
+                os.rename(temporary, path)
                 return
             self._check_root()
         raise FileNotFoundError(errno.ENOENT, "its folder keeps being removed")

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from pathlib import PurePosixPath
 from urllib.parse import SplitResult, unquote, urlsplit
 
+from odradek._platform import IS_WINDOWS
 from odradek.log._remote.folder import FolderStore
 from odradek.log._remote.s3 import Keys, S3Store
 from odradek.log._remote.store import Store, is_name
@@ -52,7 +53,7 @@ def open_store(
         raise ValueError(_FORMS)
     if given or role == "true":
         raise ValueError(f"{SETTING}.{min(given, default='instance.role')} applies only to an s3:// store")
-    return FolderStore(path, SystemClock(), int(timeout))
+    return FolderStore(path[1:] if IS_WINDOWS and path[2:3] == ":" else path, SystemClock(), int(timeout))
 
 
 def options_in(settings: Mapping[str, str]) -> dict[str, str]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import mmap
-import os
 import tempfile
 import weakref
 from array import array
@@ -14,6 +13,8 @@ from functools import partial
 from operator import ge
 from typing import IO
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import os
 from odradek.log._disk import watched, watched_read
 from odradek.log.config import MAX_INT64
 from odradek.log.files.handles import pwrite_fully
@@ -26,6 +27,7 @@ SLOT_SIZE = 24
 _MIN_RECENT_BYTES = 1 << 20
 _MAX_FILE_BYTES = 4 << 30
 _FREE_SPACE_SHARE = 0.1
+_PRIVATE = {} if IS_WINDOWS else {"flags": mmap.MAP_PRIVATE}
 
 
 class OffsetMap:
@@ -44,7 +46,7 @@ class OffsetMap:
         # Pages that no key is in take no memory: a bytearray would write zeros to all, and of a shared mapping those
         # would be there too that are only looked at.
         try:
-            table = mmap.mmap(-1, self._table_slots * 16, flags=mmap.MAP_PRIVATE)
+            table = mmap.mmap(-1, self._table_slots * 16, **_PRIVATE)
         except OSError as error:
             # No fault of a disk, for which it would be taken.
             raise MemoryError(

@@ -13,13 +13,13 @@ from __future__ import annotations
 
 import os
 import pickle
-import signal
 import subprocess
 import traceback
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import IO, Any, NoReturn
 
+from odradek._platform.processes import die
 from odradek.log.cleaner.passes import CleaningPasses, Progress, Replace
 from odradek.log.cleaner.plan import CleaningPlan
 from odradek.log.cleaner.survivors import CleanerStats
@@ -129,8 +129,7 @@ class CleaningProcess:
 
 def _end() -> NoReturn:
     """The broker is gone. Files may be another broker's by now, so nothing is tidied up on the way out."""
-    signal.raise_signal(signal.SIGKILL)
-    raise AssertionError("unreachable")
+    die()
 
 
 class _Broker:

@@ -6,12 +6,12 @@ damage the scan looks for the next intact batch, so that one bad length hides no
 
 from __future__ import annotations
 
-import os
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
+from odradek._platform.files import os
 from odradek.log._disk import watched_read
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, LogError

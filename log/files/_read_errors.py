@@ -7,11 +7,11 @@ Readers get an `UnreadableError`, and handle it as they handle a wrong checksum.
 from __future__ import annotations
 
 import errno
-import os
 from collections.abc import Callable, Hashable, Iterable
 from pathlib import Path
 from typing import TypeVar
 
+from odradek._platform.files import os, read_bytes
 from odradek.log._disk import path_of, watched_read
 from odradek.log.errors import CorruptIndexError, CorruptRecordError
 from odradek.log.files.spare_descriptors import with_spare
@@ -70,7 +70,7 @@ def read_around(read: Read, size: int, position: int, *, tries_all: bool = False
     return b"".join(parts), unreadable
 
 
-def read_file(path: str | os.PathLike[str], read: Callable[[Path], bytes] = Path.read_bytes) -> bytes | None:
+def read_file(path: str | os.PathLike[str], read: Callable[[Path], bytes] = read_bytes) -> bytes | None:
     """A whole file; None if the disk cannot read it. Raises `OSError`."""
     return _unless_unreadable(with_spare, lambda: watched_read(read, Path(path)))
 

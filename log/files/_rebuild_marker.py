@@ -6,8 +6,7 @@ check, so a crash during the rebuild could make aborted records visible. All fun
 
 from __future__ import annotations
 
-import os
-
+from odradek._platform.files import os
 from odradek.log._disk import watched, watched_close
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import unlink_if_exists

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import itertools
 import logging
-import os
 import re
 from pathlib import Path
 
+from odradek._platform.files import os
 from odradek.log._disk import watched
 from odradek.log.files.handles import file_names
 

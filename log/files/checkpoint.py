@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import os
 import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Generic, TypeVar
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import os, read_bytes
 from odradek.log._disk import full_sync, watched, watched_close, watched_read
 from odradek.log.errors import CorruptCheckpointError, StorageError
 from odradek.log.files._read_errors import read_file
@@ -48,7 +49,9 @@ segment of a tiered log is deleted. Unlike the log directory's checkpoint, it mo
 
 
 def fsync_directory(path: str | os.PathLike[str]) -> None:
-    """Makes the names in a directory durable. Raises OSError."""
+    """Makes the names in a directory durable, except on Windows, which has no such call. Raises OSError."""
+    if IS_WINDOWS:
+        return
     with _opened(path, os.O_RDONLY | os.O_DIRECTORY) as fd:
         full_sync(fd)
 
@@ -125,7 +128,7 @@ class CheckpointFile(NamedFile, Generic[T]):
         """
         with self._lock:
             try:
-                data = with_spare(lambda: watched_read(Path.read_bytes, Path(self.path)))
+                data = with_spare(lambda: watched_read(read_bytes, Path(self.path)))
             except FileNotFoundError:
                 return []
             except OSError as e:

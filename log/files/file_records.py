@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import builtins
 import contextlib
-import os
 from collections.abc import Callable, Iterator
 from struct import Struct
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import os
 from odradek.log._disk import full_sync, watched, watched_read
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files._order import FIELDS, check_batches
 from odradek.log.files._read_errors import read_at
-from odradek.log.files.file_range import LogFileRange, OpenFile
+from odradek.log.files.file_range import LogFileRange, MemoryRange, OpenFile
 from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
@@ -33,6 +34,7 @@ _READ_BYTES = 1 << 20
 _BELOW_ANY_OFFSET = -(1 << 64)
 
 _INT = Struct(">i")
+_Range = Callable[["FileRecords", int, int], LogFileRange | MemoryRange]
 
 
 class BatchPosition(NamedTuple):
@@ -148,6 +150,14 @@ class FileRecords(MovableFile):
     def range(self, position: int, size: int) -> LogFileRange:
         """A range of the file, which stays open until it is released. Raises `OSError`."""
         return LogFileRange(self.open(), position, size)
+
+    def _copy(self, position: int, size: int) -> MemoryRange:
+        file = self.open()
+        return MemoryRange([(memoryview(read_at(file.fd, size, position)), None)])
+
+    for_response: ClassVar[_Range] = _copy if IS_WINDOWS else range
+    """A client decides for how long a response is kept, and on Windows an open file keeps its topic from being deleted.
+    So there the range is read at once."""
 
     def find(self, target: int, start: int = 0) -> BatchPosition | None:
         """The first batch at or behind position `start` whose last offset is >= `target`."""

@@ -3,22 +3,27 @@
 from __future__ import annotations
 
 import errno
-import fcntl
 import logging
-import os
-import resource
+import sys
 from contextlib import suppress
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import fcntl, os
 from odradek.log._disk import watched
 from odradek.log.files._read_errors import read_at
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.timer._traced_lock import TracedLock
 from odradek.timer.sharing import shared
 
+if sys.platform != "win32":
+    import resource
+
 logger = logging.getLogger("log.files.handles")
 
 _DESCRIPTORS = 16_384
 """A table of this size takes about 130 KB of kernel memory."""
+_WINDOWS_DESCRIPTORS = 8_192
+"""The fixed limit of its C runtime."""
 
 
 def pread_fully(fd: int, size: int, position: int) -> bytes:
@@ -67,14 +72,17 @@ class NamedFile:
 
     @property
     def path(self) -> str:
-        return f"{self._directory}/{self._name}" if self._directory else self._name
+        return f"{self._directory}{os.sep}{self._name}" if self._directory else self._name
 
     @path.setter
     def path(self, path: str) -> None:
-        directory, _, name = path.rpartition("/")
+        directory, _, name = path.rpartition(os.sep)
         # Without a directory, or in the root, the path is all name.
         self._name = shared(name if directory else path)
         self._directory = shared(directory)
+
+    def is_in(self, directory: str) -> bool:
+        return self._directory == directory
 
 
 class MovableFile(NamedFile):
@@ -114,6 +122,8 @@ def rename_if_exists(source: str, target: str) -> bool:
 
 def raise_descriptor_limit(at_most: int = 1 << 20) -> int:
     """Let this process open as many files as the system allows it to; returns the limit that now holds."""
+    if IS_WINDOWS:
+        return _WINDOWS_DESCRIPTORS
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = at_most if hard == resource.RLIM_INFINITY else min(hard, at_most)
     if soft != resource.RLIM_INFINITY and soft < wanted:
@@ -133,6 +143,8 @@ def grow_descriptor_table() -> None:
     waits for a grace period of 10 to 20 ms, and so does every thread that opens a descriptor meanwhile. The first 400
     connections would cause three.
     """
+    if IS_WINDOWS:
+        return
     limit = raise_descriptor_limit()
     highest = (_DESCRIPTORS if limit < 0 else min(limit, _DESCRIPTORS)) - 1
     with suppress(OSError), open(os.devnull, "rb") as file:

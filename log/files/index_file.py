@@ -12,11 +12,11 @@ A torn or wrong index is found here and built anew by `log/management/loader.py`
 from __future__ import annotations
 
 import mmap
-import os
 from contextlib import suppress
 from functools import lru_cache, partial
 from typing import ClassVar
 
+from odradek._platform.files import os
 from odradek.log._disk import full_sync, watched, watched_close
 from odradek.log.errors import CorruptIndexError, LogError
 from odradek.log.files._read_errors import read_at

@@ -42,7 +42,7 @@ class DirectoryKind(StrEnum):
 
 def offset_file(directory: str, base_offset: int, suffix: str) -> str:
     """Path of the file of `base_offset` with `suffix`: 20 decimal digits, then the suffix."""
-    return f"{directory}/{base_offset:020d}{suffix}"
+    return f"{directory}{os.sep}{base_offset:020d}{suffix}"
 
 
 def offset_in(stem: str) -> int | None:

@@ -6,7 +6,6 @@ in the page cache, and an fsync through a later descriptor covers it.
 
 from __future__ import annotations
 
-import os
 import sys
 from collections import OrderedDict
 from collections.abc import Callable
@@ -14,7 +13,9 @@ from threading import Lock
 from typing import Protocol, TypeVar
 from weakref import WeakSet
 
+from odradek._platform.files import os
 from odradek.log._disk import watched
+from odradek.log.files.handles import NamedFile
 from odradek.log.files.spare_descriptors import NO_DESCRIPTOR as NO_DESCRIPTOR
 from odradek.log.files.spare_descriptors import with_spare
 
@@ -92,6 +93,15 @@ class OpenFileBound:
         if not oldest.close_idle():
             with self._lock:
                 self._open[oldest] = None
+
+    def close_within(self, directory: str) -> None:
+        """Close the files of a directory, including those of deleted segments. One that is in use stays open."""
+        with self._lock:
+            found = [each for each in self._open if isinstance(each, NamedFile) and each.is_in(directory)]
+        for file in found:
+            self.forget(file)  # first, or one that is opened again meanwhile would be forgotten
+            if not file.close_idle():
+                self.add(file)
 
     def forget(self, file: Closable) -> None:
         """`file` is closed."""

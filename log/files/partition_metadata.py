@@ -8,6 +8,7 @@ import os
 import re
 from pathlib import Path
 
+from odradek._platform.files import read_bytes
 from odradek.log._disk import watched, watched_read
 from odradek.log.errors import InconsistentMetadataError, StorageError
 from odradek.log.files.checkpoint import replace_file
@@ -37,7 +38,7 @@ class PartitionMetadataFile:
         Raises InconsistentMetadataError when it does not parse, and StorageError.
         """
         try:
-            text = with_spare(lambda: watched_read(Path.read_bytes, self.path)).decode("utf-8", "replace")
+            text = with_spare(lambda: watched_read(read_bytes, self.path)).decode("utf-8", "replace")
         except FileNotFoundError:
             return None
         except OSError as error:

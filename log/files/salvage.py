@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import logging
-import os
 
+from odradek._platform.files import os
 from odradek.log._disk import watched_read
 from odradek.log.files._salvaged import salvage_file, unused_path
 from odradek.log.files.checkpoint import fsync_directory

@@ -20,7 +20,7 @@ from odradek.log.files._batch_scan import Intact, intact_in
 from odradek.log.files._checked import CheckedRanges
 from odradek.log.files._read_errors import read_at
 from odradek.log.files.checkpoint import replace_file
-from odradek.log.files.file_range import LogFileRange
+from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.files.file_records import BatchPosition, FileRecords
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.names import (
@@ -64,7 +64,7 @@ class SegmentRead:
     """A range of a segment, and where it starts. `first_entry_incomplete`: the limit cut the first batch."""
 
     position: int
-    records: LogFileRange
+    records: LogFileRange | MemoryRange
     first_entry_incomplete: bool
 
 
@@ -406,7 +406,7 @@ class LogSegment:
                 else:
                     incomplete = True
             available = min(available, max_size)
-        return SegmentRead(position, self.records.range(position, available), incomplete)
+        return SegmentRead(position, self.records.for_response(position, available), incomplete)
 
     def upper_bound_offset(self, start: OffsetPosition, size: int) -> int | None:
         """An offset at or behind the end of `size` bytes from `start`, by the offset index; None if it has none."""

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import errno
-import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
+from odradek._platform.files import os
 from odradek.log._disk import watched, watched_close
 from odradek.timer._traced_lock import TracedLock
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 from bisect import bisect_left, bisect_right
 from struct import Struct
-from typing import ClassVar, Generic, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Generic, TypeVar
 
+from odradek._platform import IS_WINDOWS
 from odradek.log._disk import watched_read
+from odradek.log.files._growing_index import GrowingIndexFile
 from odradek.log.files.index_file import WARM_BYTES, IndexFile
 from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.timer._traced_lock import TracedLock
@@ -17,8 +19,13 @@ E = TypeVar("E")
 MAX_INT32 = 0x7FFFFFFF
 _INT = Struct(">i")
 
+if TYPE_CHECKING:
+    _Storage = IndexFile
+else:
+    _Storage = GrowingIndexFile if IS_WINDOWS else IndexFile
 
-class SparseIndex(IndexFile, Generic[E]):
+
+class SparseIndex(_Storage, Generic[E]):
     """`_ENTRY` is the layout of an entry, `_FIRST` that of its first integer; the second is an int32. Subclasses say
     what they mean: `_made` makes the entry, `_none` is what an empty index answers."""
 

@@ -6,9 +6,9 @@ the cleaner's swap protocol, so that a crash at any step loses nothing.
 
 from __future__ import annotations
 
-import os
 from functools import partial
 
+from odradek._platform.files import os
 from odradek.log._disk import full_sync, watched, watched_close, watched_read
 from odradek.log.files._read_errors import read_around
 from odradek.log.files.checkpoint import fsync_directory

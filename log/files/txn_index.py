@@ -9,13 +9,13 @@ The format has no checksum. The file's checksums are therefore kept in memory, a
 
 from __future__ import annotations
 
-import os
 import struct
 import zlib
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from typing import ClassVar, NamedTuple
 
+from odradek._platform.files import os
 from odradek.log._disk import full_sync, watched
 from odradek.log.errors import CorruptIndexError, InconsistentMetadataError
 from odradek.log.files._read_errors import read_at

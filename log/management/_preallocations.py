@@ -5,12 +5,12 @@ They can be as large as the file. Truncating a file to its own size releases the
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from odradek._platform.files import os
 from odradek.log._disk import watched
 from odradek.log.errors import LogError
 from odradek.log.files.segment import LogSegment
@@ -72,7 +72,7 @@ def _excess(segment: LogSegment) -> int:
         found = watched(os.stat, segment.records.path)
     except OSError:
         return 0
-    size = found.st_blocks * _BLOCK_BYTES - found.st_size
+    size = getattr(found, "st_blocks", 0) * _BLOCK_BYTES - found.st_size
     return size if size > _SLACK_BYTES + found.st_size // _SLACK_PART else 0
 
 

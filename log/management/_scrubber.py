@@ -12,12 +12,12 @@ from __future__ import annotations
 import errno
 import logging
 import mmap
-import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from threading import Lock
 from typing import NamedTuple
 
+from odradek._platform.files import os
 from odradek.log._disk import watched, watched_read
 from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import Intact

@@ -11,11 +11,11 @@ The functions raise `OSError`, and those for a move `StorageError`.
 from __future__ import annotations
 
 import logging
-import os
 from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 
+from odradek._platform.files import os
 from odradek.log._disk import full_sync, watched, watched_read
 from odradek.log.config import MAX_INT64
 from odradek.log.files._batch_scan import BatchScan, Broken

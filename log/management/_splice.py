@@ -14,12 +14,12 @@ from __future__ import annotations
 
 import errno
 import logging
-import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
 from itertools import chain, islice, pairwise
 
+from odradek._platform.files import os
 from odradek.log._directory.space import Claim
 from odradek.log._disk import watched
 from odradek.log.cleaner.output import new_cleaned_segment, write_batch

@@ -3,19 +3,27 @@
 from __future__ import annotations
 
 import logging
+import os
 from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from threading import Lock
 from typing import TYPE_CHECKING
 
+from odradek._platform.files import HeldError, waiting_at_most
 from odradek.log._directory.log_dir import Lane
+from odradek.log._disk import watched
 from odradek.log.errors import StorageError
-from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.partition.local_log import _HELD_RETRY_MS, LogEnvironment
 
 if TYPE_CHECKING:
     from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("log.management.deletion")
+
+_PATIENCE_MS = 500
+"""For the holder of a file, which is usually a virus scanner or a read that is about to end."""
 
 
 class DeletionQueue:
@@ -31,7 +39,59 @@ class DeletionQueue:
         self._queue: deque[tuple[PartitionLog, int]] = deque()
         self._sizes: dict[PartitionLog, int] = {}
         """The bytes of each log that waits or is being removed."""
+        self._held: dict[PartitionLog, str] = {}
+        """The new names of the directories that have yet to be renamed, because Windows has found a file open."""
         self._stopped = False
+
+    def retire(self, log: PartitionLog, name: str) -> None:
+        """Close a log, give its directory the name of a deleted one, and `add` it. Raises `StorageError`.
+
+        If a holder refuses the rename, it is done in the background, or by `free_name`.
+        """
+        try:
+            with waiting_at_most(_PATIENCE_MS):
+                log.rename_dir(name)
+        except HeldError as error:
+            logger.warning("%s: %s; it will be deleted once its files are closed", log.topic_partition, error)
+            with self._lock:
+                self._held[log] = name
+            self._later(self._retry_rename, log)
+            return
+        finally:
+            log.close_handles()  # if its directory has just failed nobody else does: it is in no table any more
+        self.add(log)
+
+    def free_name(self, name: str) -> None:
+        """Wait until no retired log has a directory of this name. The wait counts as a slow call of that disk."""
+
+        def rename(_: str) -> None:
+            self._rename(log)
+
+        with self._lock:
+            found = [log for log in self._held if os.path.basename(log.directory).lower() == name.lower()]
+        for log in found:
+            watched(rename, log.directory)
+
+    def _retry_rename(self, log: PartitionLog) -> None:
+        try:
+            with waiting_at_most(0):
+                self._rename(log)
+        except HeldError:
+            self._later(self._retry_rename, log)
+
+    def _rename(self, log: PartitionLog) -> None:
+        if (name := self._held.get(log)) is None:
+            return
+        with suppress(StorageError):  # it has been reported
+            log.rename_dir(name)
+        with self._lock:
+            is_first = self._held.pop(log, None) is not None
+        if is_first and log.is_deleting:
+            self.add(log)
+
+    def _later(self, work: Callable[[PartitionLog], None], log: PartitionLog) -> None:
+        if not self._stopped:
+            self._env.schedule_in(log.parent_dir, "delete-held-log", partial(work, log), _HELD_RETRY_MS)
 
     def add(self, log: PartitionLog) -> None:
         with self._lock:
@@ -75,8 +135,11 @@ class DeletionQueue:
 
     def _delete(self, log: PartitionLog) -> None:
         try:
-            log.delete()
+            with waiting_at_most(0):
+                log.delete()
             logger.info("%s: deleted the log in %s", log.topic_partition, log.directory)
+        except HeldError:
+            self._later(self._delete, log)
         except StorageError:
             logger.exception("%s: could not delete %s", log.topic_partition, log.directory)
         finally:

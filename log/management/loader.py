@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import logging
-import os
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import zip_longest
 from typing import TypeVar
 
+from odradek._platform.files import os
 from odradek.log._disk import watched
 from odradek.log.config import LogConfig
 from odradek.log.errors import (

@@ -14,6 +14,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek._platform.files import long_path
 from odradek.log._directory.admission import GO, Use
 from odradek.log._directory.log_dir import LogDir
 from odradek.log._disk import watched
@@ -320,7 +321,7 @@ class LogManager:
 
     def handle_log_dir_failure(self, directory: str) -> list[TopicPartition]:
         """Take a directory offline: its logs are closed and forgotten. Returns the partitions that went with it."""
-        path = os.path.abspath(directory)
+        path = long_path(directory)
         self.env.disks[path].fail()
         gone = self._take_offline(path)
         for log in gone:
@@ -394,6 +395,7 @@ class LogManager:
             self.moves.check_future(tp)
         candidates = [preferred] if preferred in self.live_log_dirs else self._dirs_by_load(place)
         name = renamed_dir_name(tp, DirectoryKind.FUTURE, self.env.chance) if is_future else current_dir_name(tp)
+        self._deletions.free_name(name)
         failure: Exception | None = None
         for parent in candidates:
             if watched(os.path.lexists, os.path.join(parent, name)) and name not in watched(os.listdir, parent):
@@ -523,14 +525,12 @@ class LogManager:
             self.cleaner.manager.abort(tp)
             self.cleaner.manager.forget(log)
         self._metrics.remove_log(log)
-        kind = DirectoryKind.STRAY if is_stray else DirectoryKind.DELETE
-        log.rename_dir(renamed_dir_name(tp, kind, self.env.chance))
         if is_stray:
+            log.rename_dir(renamed_dir_name(tp, DirectoryKind.STRAY, self.env.chance))
             log.close()
             self._table.strays[tp] = log
         else:
-            log.close_handles()
-            self._deletions.add(log)
+            self._deletions.retire(log, renamed_dir_name(tp, DirectoryKind.DELETE, self.env.chance))
         if checkpoint:
             self.maintenance.forget_deleted([log])
         return log
@@ -588,7 +588,7 @@ class LogManager:
 
 
 def _absolute(log_dirs: Sequence[str]) -> list[str]:
-    paths = [os.path.abspath(path) for path in log_dirs]
+    paths = [long_path(path) for path in log_dirs]
     if not paths:
         raise ValueError("at least one log directory is needed")
     if len(set(paths)) != len(paths):

@@ -11,6 +11,7 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 
+from odradek._platform.files import long_path, waiting_at_most
 from odradek.log._disk import watched
 from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.errors import LogDirNotFoundError, StorageError
@@ -54,7 +55,7 @@ class LogMoves:
 
     def prefer(self, tp: TopicPartition, path: str) -> None:
         """Note where AlterReplicaLogDirs wants `tp`; not noted if a log of `tp` is there already."""
-        path = os.path.abspath(path)
+        path = long_path(path)
         if path not in self._live_dirs():
             raise LogDirNotFoundError(f"{path} is not a live log directory of this broker")
         with self._table.lock:
@@ -99,7 +100,10 @@ class LogMoves:
         The caller sees to it that nothing is appended meanwhile. The new name is durable before the old log goes, so
         that no crash leaves the partition without a log; one in between leaves it with two (`add_found`). Raises
         `StorageError`: if the new directory fails nothing has changed, if the old one fails the exchange has happened.
+        After `HeldError` nothing has changed either.
         """
+        with waiting_at_most(0):
+            self._deletions.free_name(current_dir_name(tp))
         with self._table.lock:
             source = self._table.current.get(tp)
             future = self._table.future.get(tp)
@@ -117,7 +121,8 @@ class LogMoves:
             if source is not None and source.recovery_point > future.recovery_point:
                 future.flush()  # what was durable stays so
             future_tags = self._metrics.tags_of(future)
-            future.rename_dir(current_dir_name(tp))
+            with waiting_at_most(0):  # the caller has the partition's lock
+                future.rename_dir(current_dir_name(tp))
             self._metrics.remove_tags(future_tags)
             if source is not None:
                 future.update_high_watermark(source.high_watermark)
@@ -134,12 +139,7 @@ class LogMoves:
         return future
 
     def _retire(self, source: PartitionLog) -> None:
-        try:
-            source.rename_dir(renamed_dir_name(source.topic_partition, DirectoryKind.DELETE, self._chance))
-        finally:
-            # If its directory has just failed nobody else closes it: it is in no table any more.
-            source.close_handles()
-        self._deletions.add(source)
+        self._deletions.retire(source, renamed_dir_name(source.topic_partition, DirectoryKind.DELETE, self._chance))
         self._maintenance.checkpoint(source.parent_dir)
 
     # ---- an exchange that a crash has interrupted

@@ -6,12 +6,12 @@ A stray is never opened as a log: recovery would truncate it by checkpoints that
 from __future__ import annotations
 
 import logging
-import os
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
 from typing import NamedTuple
 
+from odradek._platform.files import os
 from odradek.log.errors import CorruptRecordError, InconsistentMetadataError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords, parse_batch

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
@@ -10,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
+from odradek._platform.files import OPENER, os, read_bytes
 from odradek.log._disk import watched, watched_read
 from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import UNREADABLE, BatchScan, Broken, EpochAt, Intact
@@ -152,7 +152,7 @@ class SegmentCheck:
         self.seal = Seal(size, expected.offsets.stop, aborts_sum, times.largest, scan.headers, int(is_compacted))
 
     def _content(self, suffix: str) -> bytes | None:
-        read = _used_part if self.expected.is_growing and suffix != TXN_INDEX_SUFFIX else Path.read_bytes
+        read = _used_part if self.expected.is_growing and suffix != TXN_INDEX_SUFFIX else read_bytes
         try:
             content = read_file(offset_file(self._directory, self.base_offset, suffix), read)
         except (FileNotFoundError, IsADirectoryError):
@@ -211,7 +211,7 @@ class SegmentCheck:
 def _used_part(index: Path) -> bytes:
     """Without most of the preallocated zeros, which would take 20 MB of the page cache for each partition."""
     parts = []
-    with index.open("rb", buffering=0) as file:
+    with open(index, "rb", buffering=0, opener=OPENER) as file:
         while part := file.read(_INDEX_READ_BYTES):
             parts.append(part)
             if not any(part):

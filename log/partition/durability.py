@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from functools import partial
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import os, retry_whole
 from odradek.log._disk import watched
 from odradek.log.errors import (
     InconsistentTopicIdError,
@@ -188,10 +189,18 @@ class LogDurability(LogBase):
                 producers.is_durable = True
 
     def rename_dir(self, name: str) -> None:
-        """Give the partition directory another name within the same log directory."""
+        """Give the partition directory another name within the same log directory.
+
+        Windows refuses that while any file in it is open. The wait for its holder is made without the log's locks.
+        """
+        retry_whole(partial(self._rename_dir, name))
+
+    def _rename_dir(self, name: str) -> None:
         with self.lock, self.io(f"renaming {self.directory} to {name}"), self.files_lock:
             new = os.path.join(self.parent_dir, name)
             if new != self.directory:
+                if IS_WINDOWS:
+                    self.env.bound.close_within(self.directory)
                 watched(os.rename, self.directory, new)
                 fsync_directory(self.parent_dir)
                 self.local.renamed(new)

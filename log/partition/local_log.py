@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import logging
 import os
-import shutil
 from collections.abc import Callable, Sequence
 from threading import Lock
 from typing import TYPE_CHECKING
 
+from odradek._platform.files import HeldError, remove_tree, waiting_at_most
 from odradek.log._directory.watch import DiskWatch
 from odradek.log._disk import watched
 from odradek.log.background import BackgroundWrites
@@ -47,6 +47,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger("log.local_log")
 
 _MAKING_LOCKS = Lock()
+_HELD_RETRY_MS = 500
+"""Until the next attempt at a deletion or rename that the holder of a file has refused."""
 
 
 class LogEnvironment:
@@ -486,8 +488,11 @@ class LocalLog:
 
         def delete() -> None:
             try:
-                for segment in segments:
-                    segment.delete_files()
+                with waiting_at_most(0):
+                    for segment in segments:
+                        segment.delete_files()
+            except HeldError:
+                self.env.schedule_in(self.parent_dir, "delete-file", delete, _HELD_RETRY_MS)
             except OSError as error:
                 self.io_error(f"deleting segments of {self.topic_partition}", error)
 
@@ -510,7 +515,7 @@ class LocalLog:
     def delete_directory(self) -> None:
         """Remove the partition directory and everything in it."""
         self.close_handles()
-        with_spare(lambda: watched(shutil.rmtree, self.directory))
+        with_spare(lambda: watched(remove_tree, self.directory))
         fsync_directory(self.parent_dir)
 
     def close(self) -> None:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 
+from odradek._platform.files import os
 from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, RecordBatch, peek
 from odradek.log.records.old_formats import LegacyBatch, iter_entries

@@ -16,6 +16,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.sockets import refuse_quickly, send_joined
 from odradek.network._sockets import AuthenticationFailed as AuthenticationFailed
 from odradek.network._sockets import ConnectionFailed as ConnectionFailed
 from odradek.network._sockets import Secured as Secured
@@ -115,6 +117,7 @@ class Connection:
         deadline_ms = self._clock.monotonic_ms() + timeout_ms
         sock.settimeout((timeout_ms if self._has_left is None else min(timeout_ms, _SILENCE_MS)) / 1000)
         on_socket(sock)
+        refuse_quickly(sock, address)
         try:
             sock.connect(address)
         except TimeoutError as error:
@@ -256,7 +259,10 @@ class Connection:
         while parts:
             self._wait_limit(deadline_ms)
             try:
-                sent = self._socket.send(parts[0]) if len(parts) == 1 else self._socket.sendmsg(parts[:_IOV_MAX])
+                if len(parts) == 1:
+                    sent = self._socket.send(parts[0])
+                else:
+                    sent = send_joined(self._socket, parts) if IS_WINDOWS else self._socket.sendmsg(parts[:_IOV_MAX])
             except TimeoutError:
                 self._outwait(self._socket, selectors.EVENT_WRITE, deadline_ms)
                 continue

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from odradek._platform.sockets import REUSE_ADDRESS
 from odradek.network._bind_errors import ForbiddenPortError
 from odradek.network.addresses import check_wildcard, listen_on
 from odradek.network.server.connection_budget import CONTENDED_PROVISIONAL_MS, ConnectionBudget
@@ -52,7 +53,7 @@ def _listen(
     host = listener.host
     sock = socket.socket(family, socket.SOCK_STREAM)
     try:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, REUSE_ADDRESS)
         if family == socket.AF_INET6 and not host:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         if receive_buffer_bytes != _UNSET:

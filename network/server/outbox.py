@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import errno
-import os
 from collections import deque
 from typing import Any, Final, cast
 
+from odradek._platform.files import os
 from odradek.log._disk import watched_read
 from odradek.log.files._page_cache import is_cached
 from odradek.network.protocol._file_range import FileRange, InMemory, is_file_range

@@ -478,7 +478,7 @@ def _has_hung_up(fd: int) -> bool:
     try:
         borrowed = socket.socket(fileno=fd)
         try:
-            return not borrowed.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+            return not borrowed.recv(1, socket.MSG_PEEK | getattr(socket, "MSG_DONTWAIT", 0))
         finally:
             borrowed.detach()
     except OSError as error:

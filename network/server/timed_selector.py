@@ -5,13 +5,15 @@ from __future__ import annotations
 import selectors
 from typing import TYPE_CHECKING
 
+from odradek._platform.sockets import Selector
+
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
 
 _WINDOW_NS = 1_000_000_000
 
 
-class TimedSelector(selectors.DefaultSelector):
+class TimedSelector(Selector):
     """Measures the waits of an event loop."""
 
     def __init__(self, clock: Clock) -> None:

@@ -11,11 +11,12 @@ when it is offered once more.
 from __future__ import annotations
 
 import contextlib
-import os
 import socket
 import ssl
 from collections.abc import Callable, Sequence
 from typing import Final
+
+from odradek._platform.files import os
 
 HANDSHAKE_BYTES: Final = 128 << 10
 """What a peer may send before the handshake is done; more ends it. A chain of certificates fits many times."""

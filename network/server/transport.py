@@ -11,6 +11,9 @@ import socket
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.sockets import send_joined
+
 # Linux joins what follows to what was sent; elsewhere two packets may leave.
 _MORE = getattr(socket, "MSG_MORE", 0)
 
@@ -78,7 +81,7 @@ class PlaintextTransport:
         self._fd = sock.fileno()
         self.handshake_done = True
         self.buffers_input = False
-        self.supports_sendfile = True
+        self.supports_sendfile = not IS_WINDOWS
         self.principal: str | None = None
         self.recv_into: Callable[[memoryview], int] = sock.recv_into
         self.send: Callable[[bytes | bytearray | memoryview], int] = sock.send
@@ -96,8 +99,15 @@ class PlaintextTransport:
     def pending(self) -> bool:
         return False
 
-    def sendmsg(self, parts: Sequence[bytes | bytearray | memoryview], more: bool) -> int:
-        return self._socket.sendmsg(parts, [], _MORE if more else 0)
+    if IS_WINDOWS:
+
+        def sendmsg(self, parts: Sequence[bytes | bytearray | memoryview], more: bool) -> int:
+            return send_joined(self._socket, parts)
+
+    else:
+
+        def sendmsg(self, parts: Sequence[bytes | bytearray | memoryview], more: bool) -> int:
+            return self._socket.sendmsg(parts, [], _MORE if more else 0)
 
     def sendfile(self, fd: int, position: int, count: int) -> int:
         return os.sendfile(self._fd, fd, position, count)

@@ -13,6 +13,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import temporary_directory
 from odradek.network.sasl.java_options import java_property
 from odradek.network.tls.certificates import alternative_names, distinguished_name, subject
 from odradek.network.tls.ciphers import CIPHERS_1_3, openssl_name
@@ -276,6 +278,12 @@ def _as_file(data: bytes) -> Iterator[str]:
             yield f"/proc/self/fd/{descriptor}"
         finally:
             os.close(descriptor)
+        return
+    if IS_WINDOWS:  # nobody else can open a `NamedTemporaryFile` there
+        with temporary_directory("odradek-") as folder:
+            with open(path := os.path.join(folder, "key.pem"), "wb") as key:
+                key.write(data)
+            yield path
         return
     with tempfile.NamedTemporaryFile() as file:
         file.write(data)

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 
 import click
 
+from odradek._platform.streams import is_broken_pipe, prepare_streams
 from odradek.cli._terminal.table import escaped
 from odradek.network.version import VERSION
 
@@ -108,8 +109,10 @@ def odradek(context: click.Context) -> None:
 
 def main() -> None:
     """Entry point: errors that a person can cure end in one line and exit code 1."""
+    prepare_streams()
     with _errors_reported():
-        odradek.main(prog_name="odradek", standalone_mode=False)
+        # On Windows click would replace patterns and variables in every argument, such as the `*` of an ACL.
+        odradek.main(prog_name="odradek", standalone_mode=False, windows_expand_args=False)
 
 
 @contextlib.contextmanager
@@ -128,11 +131,10 @@ def _errors_reported() -> Iterator[None]:
         sys.exit(error.exit_code)
     except click.exceptions.Exit as done:
         sys.exit(done.exit_code)
-    except BrokenPipeError:
-        # The reader of the output has gone; nothing is left to be said.
-        sys.stderr.close()
-        sys.exit(1)
     except OSError as error:
+        if is_broken_pipe(error):  # the reader of the output has gone; nothing is left to be said
+            sys.stderr.close()
+            sys.exit(1)
         reason = str(error) if error.filename is None else f"{error.filename!r}: {error.strerror}"
         click.echo(escaped(f"odradek: {reason}"), err=True)
         sys.exit(1)

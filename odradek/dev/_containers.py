@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import ipaddress
 import platform
 import socket
@@ -11,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from odradek._platform.files import fcntl
 from odradek.client.errors import CommandError
 from odradek.dev.processes import free_ports
 

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from odradek._platform import IS_WINDOWS, left_out
 from odradek.client.errors import CommandError, MissingPrerequisiteError
 from odradek.dev._registry_note import DOWN, IDLE, RUNNING, RegistryNote, registry_directory, registry_log
 from odradek.dev.cluster import HOST
@@ -36,7 +37,11 @@ DEFAULT_PORT = 18081
 """The usual 8081 is the console port of broker 1."""
 READY = "Schema registry listening on "
 """Begins the one line that `odradek registry` writes to standard output. The URL follows."""
-NEEDS_EXTRA = "the schema registry needs the `schemas` extra: pip install '.[schemas]' in a clone of Odradek"
+NEEDS_EXTRA = (
+    left_out("the schema registry")
+    if IS_WINDOWS
+    else "the schema registry needs the `schemas` extra: pip install '.[schemas]' in a clone of Odradek"
+)
 
 _PACKAGES = ("aiohttp", "fastavro", "grpc_tools", "jsonschema", "referencing")
 _CONSOLE = "odradek.console.schema.registry."
@@ -47,8 +52,8 @@ _LOOK_MS = 20
 
 
 def is_installed() -> bool:
-    """Whether the packages of the registry are there. None is imported."""
-    return all(importlib.util.find_spec(name) is not None for name in _PACKAGES)
+    """Whether the packages of the registry are there, and the system can run it. None is imported."""
+    return not IS_WINDOWS and all(importlib.util.find_spec(name) is not None for name in _PACKAGES)
 
 
 @dataclass(frozen=True)

@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 import os
 import selectors
-import signal
 import socket
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.processes import SIGCONT, SIGSTOP, Channel
 from odradek.broker.http.inherited import LISTENER_FD
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
@@ -49,12 +50,12 @@ class DevBroker:
         *,
         faults: Path | None = None,
     ) -> None:
-        """The first process inherits `console`; one that is started again binds the same port itself.
+        """The first process inherits `console`, except on Windows; any other binds the same port itself.
 
         With `faults`, the broker obeys the fault rules in that directory.
         """
         self._faults = faults
-        self._control: socket.socket | None = None
+        self._control: Channel | None = None
         self._questions = 0
         self._console = console
         self.broker_id = broker_id
@@ -78,8 +79,10 @@ class DevBroker:
             **(containers.broker_settings(broker_id, protocol, self.address) if containers else {}),
             **settings,
         }
-        # It may hold passwords.
-        write_private(self._config, "".join(f"{key}={value}\n" for key, value in properties.items()).encode())
+        text = "".join(f"{key}={value}\n" for key, value in properties.items())
+        if IS_WINDOWS:  # a backslash is part of a path there, and no escape
+            text = text.replace("\\", "\\\\")
+        write_private(self._config, text.encode())  # it may hold passwords
         self.process: ManagedProcess | None = None
         self.is_paused = False
 
@@ -98,18 +101,23 @@ class DevBroker:
         self.is_paused = False
         command = ["server", "--config", str(self._config), "--log-level", self._log_level]
         console, self._console = self._console, None
-        inherited = [] if console is None else [console]
+        environment, inherited = {"ODRADEK_PROCESSES": "1"}, []
+        if console is not None and IS_WINDOWS:
+            console.close()
+        elif console is not None:
+            environment[LISTENER_FD] = str(console.fileno())
+            inherited.append(console)
         if self._faults is not None:
             self._close_control()
-            self._control, theirs = socket.socketpair()
-            self._control.settimeout(_ANSWER_TIMEOUT_S)
-            command = ["_dev-server", str(self._config), self._log_level, str(self._faults), str(theirs.fileno())]
-            inherited.append(theirs)
+            self._control = Channel()
+            command = ["_dev-server", str(self._config), self._log_level, str(self._faults), self._control.name]
+            environment |= self._control.environment
+            inherited += self._control.inherited
         self.process = _Server(
             f"broker {self.broker_id}",
             [*ODRADEK, *command],
             self.log_file,
-            environment={"ODRADEK_PROCESSES": "1"} | ({} if console is None else {LISTENER_FD: str(console.fileno())}),
+            environment=environment,
             tied=True,
             descriptors=[each.fileno() for each in inherited],
         )
@@ -119,9 +127,12 @@ class DevBroker:
     def _ask(self, question: str, subject: str | int) -> Any:
         """A question to `odradek.dev._faults.server.DevServer`. Raises CommandError and OSError."""
         assert self._control is not None
+        if (control := self._control.connection(_ANSWER_TIMEOUT_S if self.is_running else 0)) is None:
+            raise ConnectionError(f"broker {self.broker_id} has not started")
+        control.settimeout(_ANSWER_TIMEOUT_S)
         self._questions += 1
-        self._control.sendall(json.dumps([self._questions, question, subject]).encode() + b"\n")
-        with self._control.makefile("rb") as lines:
+        control.sendall(json.dumps([self._questions, question, subject]).encode() + b"\n")
+        with control.makefile("rb") as lines:
             for number, answer, error in map(json.loads, lines):
                 if number == self._questions:  # an earlier answer may come after its timeout
                     if error is not None:
@@ -132,8 +143,10 @@ class DevBroker:
     def _has_started(self, wait_ms: int) -> bool:
         """Whether a new process has finished its start, or ended, within that time. Ask before any question."""
         assert self._control is not None
+        if (control := self._control.connection(wait_ms / 1000)) is None:
+            return not self.is_running
         with selectors.DefaultSelector() as selector:
-            selector.register(self._control, selectors.EVENT_READ)
+            selector.register(control, selectors.EVENT_READ)
             return bool(selector.select(wait_ms / 1000))
 
     def _close_control(self) -> None:
@@ -144,13 +157,13 @@ class DevBroker:
         """SIGSTOP; on Linux every thread stands still when this returns."""
         if self.process is None or not self.process.is_running:
             raise CommandError(f"broker {self.broker_id} is not running")
-        self.process.signal(signal.SIGSTOP)
+        self.process.signal(SIGSTOP)
         self.is_paused = True
 
     def stands_still(self) -> bool:
         """Whether every thread has stopped, as far as the system tells."""
         tasks = Path(f"/proc/{self.process.pid if self.process else 0}/task")
-        if not tasks.is_dir():
+        if IS_WINDOWS or not tasks.is_dir():
             return True
         for task in os.listdir(tasks):
             try:
@@ -164,7 +177,7 @@ class DevBroker:
     def resume(self) -> None:
         """SIGCONT."""
         if self.process is not None:
-            self.process.signal(signal.SIGCONT)
+            self.process.signal(SIGCONT)
         self.is_paused = False
 
     def kill(self) -> None:
@@ -328,7 +341,7 @@ class DevCluster:
         """Controlled shutdown of all: each hands its leaderships over, the last has nobody to give them to."""
         running = [b.process for b in self.brokers if b.process is not None]
         for process in running:
-            process.signal(signal.SIGCONT)
+            process.signal(SIGCONT)
             process.terminate()
         for process in running:
             process.stop()

@@ -7,6 +7,8 @@ import subprocess
 import sys
 from collections.abc import Sequence
 
+from odradek._platform.files import OPENER
+from odradek._platform.processes import start_program
 from odradek.client.errors import CommandError
 from odradek.dev.processes import ODRADEK
 from odradek.dev.running import close_log, log_file, notes_directory
@@ -16,13 +18,7 @@ READY = "ready: "
 
 def start_detached(arguments: Sequence[str]) -> tuple[int, str, str]:
     """Run `odradek dev ARGUMENTS` until it is ready or has failed: exit code (0: it runs), output and error output."""
-    process = subprocess.Popen(
-        [*ODRADEK, "dev", "--detached", *arguments],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        start_new_session=True,
-    )
+    process = start_program([*ODRADEK, "dev", "--detached", *arguments], subprocess.PIPE, subprocess.STDOUT)
     assert process.stdout is not None
     with process.stdout as pipe:
         try:
@@ -46,7 +42,7 @@ class DetachedOutput:
         """Raises CommandError."""
         try:
             notes_directory().mkdir(parents=True, exist_ok=True, mode=0o700)
-            self._file = log_file(os.getpid()).open("wb")
+            self._file = open(log_file(os.getpid()), "wb", opener=OPENER)
         except (OSError, RuntimeError) as error:
             raise CommandError(f"--detach needs a writable state directory: {error}; set XDG_STATE_HOME") from None
         self._is_redirected = False

@@ -2,7 +2,8 @@
 
 On Linux the kernel does it: `prctl(PR_SET_PDEATHSIG)`, which survives an `exec` (so Java has it too) and belongs to the
 thread that made the child: only threads that live as long as their process may start such children. Elsewhere, or
-where ODRADEK_PARENT_WATCH=pipe asks for it, the child watches a pipe whose other end only the parent holds.
+where ODRADEK_PARENT_WATCH=pipe asks for it, the child watches a pipe whose other end only the parent holds. On
+Windows the parent's job object does it (`odradek/_platform/windows/children.py`).
 
 The standard library only: a child calls `end_with_parent` before it imports anything else of ours. A program that is
 not ours is run by this file as a script: ``python parent.py COMMAND...``.
@@ -36,6 +37,8 @@ def uses_pipe() -> bool:
 def tie() -> tuple[dict[str, str], tuple[int, ...]]:
     """For the parent: the environment and the inherited descriptors of a child that shall end with this process."""
     global _pipe
+    if sys.platform == "win32":
+        return {}, ()
     environment = {PARENT: str(os.getpid())}
     if not uses_pipe():
         return environment, ()
@@ -46,6 +49,10 @@ def tie() -> tuple[dict[str, str], tuple[int, ...]]:
 
 def end_with_parent() -> bool:
     """For the child, at its very start: from here on it ends with its parent. False when no parent has asked for it."""
+    if sys.platform == "win32":
+        from odradek._platform.windows.children import obey_parent
+
+        return obey_parent()
     parent = os.environ.pop(PARENT, None)
     pipe = os.environ.pop(PIPE, None)
     if parent is None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
+
+from odradek._platform.files import os
 
 _MODE = 0o600
 
@@ -14,4 +15,4 @@ def write_private(path: Path, data: bytes) -> None:
     fresh.unlink(missing_ok=True)
     with open(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _MODE), "wb") as file:
         file.write(data)
-    fresh.replace(path)
+    os.replace(fresh, path)

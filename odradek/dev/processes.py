@@ -10,6 +10,8 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from odradek._platform.processes import SIGCONT, kill_session, start_program
+from odradek._platform.sockets import REUSE_ADDRESS, connect
 from odradek.client.errors import CommandError
 from odradek.dev import _program
 from odradek.dev._template.fork import Fork
@@ -53,15 +55,14 @@ class ManagedProcess:
         with log_file.open("ab") as output:
             numbered = {1: output.fileno(), 2: output.fileno()} | {each: each for each in descriptors}
             fork = self._template.fork(command, environment, numbered, directory) if self._template else None
-            self._process: Fork | subprocess.Popen[bytes] = fork or subprocess.Popen(
+            self._process: Fork | subprocess.Popen[bytes] = fork or start_program(
                 command,
-                stdin=subprocess.DEVNULL,
-                stdout=None if shares_output else output,
-                stderr=None if shares_output else subprocess.STDOUT,
-                env=environment,
-                pass_fds=(*inherited, *descriptors),
-                cwd=directory,
-                start_new_session=True,
+                None if shares_output else output,
+                None if shares_output else subprocess.STDOUT,
+                environment,
+                descriptors=(*inherited, *descriptors),
+                directory=directory,
+                is_server=True,
             )
 
     @property
@@ -96,11 +97,11 @@ class ManagedProcess:
     def _send_kill(self) -> None:
         if self.is_running:
             with contextlib.suppress(ProcessLookupError):
-                os.killpg(self._process.pid, signal.SIGKILL)
+                kill_session(self._process)
 
     def stop(self, timeout_s: float = STOP_TIMEOUT_S) -> int:
         """SIGTERM, wait, and kill it when the time is over. Returns the exit code."""
-        self.signal(signal.SIGCONT)
+        self.signal(SIGCONT)
         self.terminate()
         try:
             return self._process.wait(timeout_s)
@@ -149,7 +150,7 @@ def free_ports(count: int, host: str = "127.0.0.1", *, consecutive: bool = False
 
 def _is_free(host: str, port: int) -> bool:
     with socket.socket() as listener:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, REUSE_ADDRESS)
         try:
             check_wildcard(port, socket.AF_INET)
             listener.bind((host, port))
@@ -161,7 +162,7 @@ def _is_free(host: str, port: int) -> bool:
 def is_listening(host: str, port: int) -> bool:
     """Whether a connection is accepted now."""
     try:
-        with socket.create_connection((host, port), 1.0):
+        with connect((host, port), 1.0):
             return True
     except OSError:
         return False

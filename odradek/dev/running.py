@@ -9,15 +9,13 @@ A cluster is asked to stop by a file beside its note, not by a signal: a process
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
-import os
-import shutil
 import tempfile
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from odradek._platform.files import OPENER, discard_tree, fcntl, os
 from odradek.dev.polling import wait_until
 from odradek.timer.clock import Clock
 
@@ -65,7 +63,7 @@ def close_log(pid: int, *, failed: bool) -> None:
         if failed:
             log_file(pid).replace(notes_directory() / _FAILURE_LOG)
         else:
-            log_file(pid).unlink()
+            os.unlink(log_file(pid))
             (notes_directory() / _FAILURE_LOG).unlink()
 
 
@@ -87,7 +85,7 @@ def is_asked_to_stop(pid: int) -> bool:
 def stop_cluster(cluster: RunningCluster, clock: Clock, timeout_ms: int) -> bool:
     """Ask a cluster to stop, and wait until all of it has. False if the time is over; the request then remains."""
     try:
-        note = (notes_directory() / f"{cluster.pid}.json").open()
+        note = open(notes_directory() / f"{cluster.pid}.json", opener=OPENER)  # noqa: SIM115 (see below)
     except FileNotFoundError:
         return True
     with note:
@@ -113,11 +111,11 @@ def noted(cluster: RunningCluster) -> Iterator[None]:
         _stop_file(cluster.pid).unlink(missing_ok=True)  # for an earlier process with this id
         # Written and locked under another name, so that nobody sees a note that is not locked yet.
         fresh = directory / f".{cluster.pid}.new"
-        file = fresh.open("w")
+        file = open(fresh, "w", opener=OPENER)  # noqa: SIM115 (for as long as the block)
         fcntl.flock(file, fcntl.LOCK_EX)
         json.dump(asdict(cluster), file)
         file.flush()
-        fresh.rename(path)
+        os.rename(fresh, path)
     except (OSError, RuntimeError):  # RuntimeError: no home directory
         yield
         return
@@ -125,7 +123,7 @@ def noted(cluster: RunningCluster) -> Iterator[None]:
         yield
     finally:
         with contextlib.suppress(OSError):
-            path.unlink()
+            os.unlink(path)
             _stop_file(cluster.pid).unlink(missing_ok=True)
         file.close()
 
@@ -138,12 +136,12 @@ def running_clusters() -> list[RunningCluster]:
     except (OSError, RuntimeError):
         return []
     for path in paths:
-        with contextlib.suppress(OSError, ValueError, TypeError), path.open() as file:
+        with contextlib.suppress(OSError, ValueError, TypeError), open(path, opener=OPENER) as file:
             cluster = RunningCluster(**json.loads(file.read(_MAX_BYTES)))
             if _is_locked(file.fileno()):
                 found.append(cluster)
                 continue
-            path.unlink()
+            os.unlink(path)
             _remove_temporary(cluster.temporary)
             for suffix in (".log", ".stop"):
                 path.with_suffix(suffix).unlink(missing_ok=True)
@@ -168,4 +166,4 @@ def _remove_temporary(name: str) -> None:
     """Only what `odradek dev` makes: a note is a file that others might have written."""
     path = Path(name)
     if name and path.parent == Path(tempfile.gettempdir()) and path.name.startswith(TEMPORARY_PREFIX):
-        shutil.rmtree(path, ignore_errors=True)
+        discard_tree(path)

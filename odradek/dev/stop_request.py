@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import selectors
 import signal
+
+from odradek._platform.processes import STOP_SIGNALS, read_signals, signal_pipe
 
 
 class StopRequest:
@@ -14,14 +15,11 @@ class StopRequest:
     """
 
     def __init__(self) -> None:
-        self._reader, writer = os.pipe()
-        os.set_blocking(self._reader, False)
-        os.set_blocking(writer, False)
-        signal.set_wakeup_fd(writer, warn_on_full_buffer=False)
+        self._reader = signal_pipe()
         self.is_set = False
         self.selector = selectors.DefaultSelector()
         self.selector.register(self._reader, selectors.EVENT_READ)
-        for number in (signal.SIGTERM, signal.SIGINT):
+        for number in STOP_SIGNALS:
             signal.signal(number, self._on_signal)
 
     def _on_signal(self, *_: object) -> None:
@@ -35,5 +33,5 @@ class StopRequest:
         ready = self.selector.select(timeout_ms / 1000)
         keys = [key for key, _ in ready]
         if any(key.fd == self._reader for key in keys):
-            os.read(self._reader, 4096)
+            read_signals(self._reader, 4096)
         return [key for key in keys if key.fd != self._reader]

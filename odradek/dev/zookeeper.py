@@ -12,6 +12,7 @@ import tempfile
 from pathlib import Path
 from typing import NoReturn, Protocol
 
+from odradek._platform import IS_WINDOWS, left_out
 from odradek.client.errors import CommandError, MissingPrerequisiteError
 from odradek.dev import java_attendant, parent
 from odradek.dev.java import find_java
@@ -103,6 +104,8 @@ def java_command(data_dir: Path, port: int, host: str) -> list[str]:
     from odradek.controller.zk.embedded.frames import StoreError
     from odradek.controller.zk.embedded.java.migration import check_no_embedded_store
 
+    if IS_WINDOWS:
+        raise CommandError(left_out("starting Apache ZooKeeper"))
     data_dir = data_dir.absolute()
     try:
         check_no_embedded_store(data_dir)

@@ -18,16 +18,18 @@ from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API
 from tests.support.house import ROOT, Module, calls, circles, long_functions, parse, private_uses, product
 
-_LIBRARIES = ("timer", "network", "log", "odradek.client", "odradek.schemas")
+_BASE = ("timer", "odradek._platform")
+_LIBRARIES = (*_BASE, "network", "log", "odradek.client", "odradek.schemas")
 _DAEMON = (*_LIBRARIES, "controller", "broker")
 
 BELOW: dict[str, tuple[str, ...]] = {
     "timer": (),
-    "network": ("timer", "log._disk", "log.files._page_cache"),
-    "log": ("timer",),
-    "controller": ("timer", "network", "log.topic_partition", "log._disk"),
-    "odradek.client": ("timer", "network", "log"),
-    "odradek.schemas": ("timer", "network"),
+    "odradek._platform": ("timer",),
+    "network": (*_BASE, "log._disk", "log.files._page_cache"),
+    "log": _BASE,
+    "controller": (*_BASE, "network", "log.topic_partition", "log._disk"),
+    "odradek.client": (*_BASE, "network", "log"),
+    "odradek.schemas": (*_BASE, "network"),
     "broker": (*_LIBRARIES, "controller"),
     "spark_jobs": _LIBRARIES,
     "odradek._registry": _LIBRARIES,
@@ -90,6 +92,7 @@ PRIVATE = {
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
     "timer/executor.py: sys._current_frames",
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
+    "odradek/_platform/windows/children.py: os._exit",
     # Unloading the modules would only delay the end.
     *(f"odradek/{path}: os._exit" for path in ("__main__.py", "dev/_template/serving.py")),
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
@@ -116,6 +119,7 @@ THREADS = {
     # Where threads live: every loop around a step, the loops of the network (those of an acceptor and a processor are
     # event loops, those of the handler pool count their idle time and end one by one), and pools.
     "odradek/dev/parent.py": 1,  # a child watches the pipe of its parent before anything else of ours is imported
+    "odradek/_platform/windows/children.py": 1,  # the same for the parent's request to stop
     "timer/worker.py": 1,
     "network/client/_any_broker.py": 1,  # a silent broker must not keep the blocking client from asking another
     "network/server/acceptor.py": 1,
@@ -137,6 +141,7 @@ CHANCE = {
     "spark_jobs/_writing/unfinished.py": 1,  # the token of a write
     # What nobody may foresee, whatever is handed in.
     "network/sasl/nonces.py": 2,
+    "odradek/_platform/windows/channel.py": 1,
 }
 
 SOURCES = {

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from odradek._platform import IS_WINDOWS, left_out
 from odradek.broker.console.records.schema_process import (
     _START_MS,
     MAX_CATALOG_BYTES,
@@ -186,6 +187,8 @@ class SchemaWorker:
 
     def _start(self, deadline_ms: int) -> socket.socket:
         self._stop()
+        if IS_WINDOWS:  # it could not limit the process
+            raise _ChildError(left_out("decoding with schemas in the console"))
         try:
             ours, its = socket.socketpair()
             with its:

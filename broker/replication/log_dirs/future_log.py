@@ -11,6 +11,7 @@ import logging
 from enum import Enum
 from typing import NamedTuple
 
+from odradek._platform.files import HeldError
 from odradek.broker.replication._availability import admit
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
@@ -124,7 +125,7 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
     """Copy what is left, if it is one read of at most `max_bytes`, and let the future log take the current one's place.
 
     Nothing can be appended meanwhile, so that a partition that is always written to gets there too. False if more is
-    left than that.
+    left than that, or if Windows finds a file of the future log open.
     """
     with partition.lock:
         current, future = partition.log, partition.future_log
@@ -146,6 +147,8 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
         future.store_start()  # or a crash would forget which records were deleted
         try:
             log_manager.moves.replace_current(partition.topic_partition)
+        except HeldError:
+            return False
         finally:
             if log_manager.get_log(partition.topic_partition) is future:
                 _use(partition, future)

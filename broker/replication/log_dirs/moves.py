@@ -7,11 +7,11 @@ slices, within a rate. A future log found at start goes on when the partition's 
 from __future__ import annotations
 
 import logging
-import os
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
+from odradek._platform.files import long_path
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication._throttling.throttle import ReplicationQuota
 from odradek.broker.replication.follower.fetcher_manager import fetcher_index
@@ -197,7 +197,7 @@ class LogDirMoves:
         with self._partitions.state_change_lock:
             for tp, path in wanted.items():
                 try:
-                    self._attempt(tp, os.path.abspath(path))
+                    self._attempt(tp, long_path(path))
                     results[tp] = ErrorCode.NONE
                 except Exception as error:
                     code, message = error_of(error)

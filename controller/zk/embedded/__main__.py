@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import signal
 import sys
 from pathlib import Path
 
+from odradek._platform.processes import on_stop_signal
+from odradek._platform.sockets import run_loop
 from odradek.controller.zk.embedded.connection import Settings
 from odradek.controller.zk.embedded.machine import Limits
 from odradek.controller.zk.embedded.service import ServiceError, serve
@@ -40,13 +41,11 @@ def run(
 
     async def until_signal() -> None:
         stop = asyncio.Event()
-        loop = asyncio.get_running_loop()
-        for number in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(number, stop.set)
+        on_stop_signal(asyncio.get_running_loop(), stop.set)
         await serve(host, port, data_dir, limits, settings, stop, log_bytes)
 
     try:
-        asyncio.run(until_signal())
+        run_loop(until_signal())
     except ServiceError as error:
         print(f"odradek: {error}", file=sys.stderr)
         return 1

@@ -6,10 +6,12 @@ directory belongs to the server; the rest becomes one snapshot. Killed at any mo
 
 from __future__ import annotations
 
-import os
 import sys
+from contextlib import suppress
 from pathlib import Path
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import os
 from odradek.controller.zk.embedded import snapshots
 from odradek.controller.zk.embedded.machine import Limits
 from odradek.controller.zk.embedded.sessions import Sessions
@@ -23,13 +25,13 @@ def compact(directory: Path) -> None:
         return
     machine = snapshots.recover(directory, Sessions(1, b""), Limits(), 0, closed)
     snapshots.write_snapshot(directory, machine)
-    for zxid, path in files(directory, "snapshot"):
-        if zxid < machine.zxid:
-            path.unlink(missing_ok=True)
-    for _, path in closed:
-        path.unlink(missing_ok=True)
+    older = [(zxid, path) for zxid, path in files(directory, "snapshot") if zxid < machine.zxid]
+    for _, path in (*older, *closed):
+        with suppress(FileNotFoundError):
+            os.unlink(path)
 
 
 if __name__ == "__main__":
-    os.nice(10)
+    if not IS_WINDOWS:
+        os.nice(10)
     compact(Path(sys.argv[1]))

@@ -6,11 +6,12 @@ damage. Only the last may be torn.
 
 from __future__ import annotations
 
-import os
 import struct
 import zlib
 from pathlib import Path
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import os, read_bytes
 from odradek.log._disk import full_sync
 
 _FRAME = struct.Struct(">4sII")
@@ -28,7 +29,7 @@ def frame(payload: bytes) -> bytes:
 
 def read_frames(path: Path, magic: bytes) -> tuple[list[bytes], int]:
     """The payloads of the longest good prefix, and where it ends. Raises StoreError unless only the end is torn."""
-    data = path.read_bytes()
+    data = read_bytes(path)
     if not data.startswith(magic):
         if len(data) < len(magic) and magic.startswith(data):
             return [], 0
@@ -73,12 +74,14 @@ def write_durably(path: Path, data: bytes) -> None:
         file.write(data)
         file.flush()
         full_sync(file.fileno())
-    temporary.replace(path)
+    os.replace(temporary, path)
     sync_directory(path.parent)
 
 
 def sync_directory(directory: Path) -> None:
-    """So that names in it are durable too."""
+    """So that names in it are durable too. Windows has no such call."""
+    if IS_WINDOWS:
+        return
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         full_sync(descriptor)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import subprocess
 import sys
@@ -10,6 +9,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import IO
 
+from odradek._platform.files import fcntl
 from odradek.controller.zk.embedded import snapshots, transaction_codec
 from odradek.controller.zk.embedded.frames import StoreError, frame, sync_directory, write_durably
 from odradek.controller.zk.embedded.machine import Limits, Machine

@@ -7,11 +7,11 @@ import codecs
 import json
 import os
 import re
-import select
 import stat
 from collections.abc import Callable
 from typing import Any, BinaryIO, NamedTuple, TypeGuard
 
+from odradek._platform.streams import wait_for_input
 from odradek.client.errors import CommandError
 from odradek.network._input_limits import LimitError, load_json
 from odradek.network.json_text import parse_number
@@ -52,7 +52,7 @@ class LineReader:
 
     def read(self, wait_s: float | None = None) -> list[bytes]:
         """The lines that one read completes; none if nothing arrives within `wait_s`. Raises `BadLine`."""
-        if self.is_live and not select.select([self._source], [], [], wait_s)[0]:
+        if self.is_live and not wait_for_input(self._source, wait_s):
             return []
         data = self._source.read1(_READ_BYTES)
         self.bytes_read += len(data)

@@ -6,13 +6,13 @@ import contextlib
 import os
 import secrets
 import sys
-import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 import click
 
+from odradek._platform.files import temporary_directory
 from odradek.broker.config.honoured import unknown_keys
 from odradek.cli._services.dev_events import EVENTS
 from odradek.cli._services.dev_faults import faults
@@ -162,9 +162,7 @@ def _start(
     _refuse_a_second(range(port, port + brokers) if port else range(0), data_dir)
     # `dev stop` returns when the note in `outermost` is gone, so the temporary directory is removed first.
     with contextlib.ExitStack() as outermost, contextlib.ExitStack() as stack:
-        temporary = stack.enter_context(
-            tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, ignore_cleanup_errors=True)
-        )
+        temporary = stack.enter_context(temporary_directory(TEMPORARY_PREFIX))
         ports = [port + n for n in range(brokers)] if port else free_ports(brokers)
         listeners = (
             None if containers is None else ContainerListeners.plan(containers, ports, settings, fixed=bool(port))

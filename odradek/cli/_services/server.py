@@ -11,6 +11,8 @@ from pathlib import Path
 
 import click
 
+from odradek._platform import IS_WINDOWS, left_out
+
 LOG_LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR")
 
 
@@ -59,6 +61,8 @@ def command(config_file: Path, override: tuple[str, ...], log_level: str | None,
     except (ConfigError, ValueError, OSError) as error:
         sys.exit(refuse(error, {}))
     if (config := supervised_config(content, count)) is not None:
+        if IS_WINDOWS:
+            sys.exit(f"odradek: {left_out('--processes')}")
         from odradek._processes.start import Launch, run_machine
 
         warn_of_unknown(override, config)
@@ -75,12 +79,12 @@ def _run_for_supervisor(descriptor: str) -> int:
     return run_child(int(descriptor))
 
 
-def _run_for_dev(config_file: str, log_level: str, cluster: str, control_fd: str) -> int:
+def _run_for_dev(config_file: str, log_level: str, cluster: str, control: str) -> int:
     """The broker of a development cluster. It is no command, so that nobody starts it by mistake."""
     with _imports_for_a_broker():
         from odradek.broker.server_process import run_server
         from odradek.dev._faults.server import DevServer
-    return run_server(Path(config_file), (), log_level, partial(DevServer, Path(cluster), int(control_fd)))
+    return run_server(Path(config_file), (), log_level, partial(DevServer, Path(cluster), control))
 
 
 @contextlib.contextmanager

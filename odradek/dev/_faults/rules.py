@@ -9,16 +9,15 @@ from __future__ import annotations
 
 import contextlib
 import difflib
-import fcntl
 import json
 import mmap
-import os
 from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, replace
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
 
+from odradek._platform.files import fcntl, os, read_bytes
 from odradek.client.errors import CommandError
 from odradek.dev._faults.parts import SELECTORS, selectors_of
 from odradek.network.protocol.api import API, ApiKey, ApiSpec
@@ -171,7 +170,7 @@ class RuleFile:
 
     def rules(self) -> list[Rule]:
         """Those that have not been removed, the oldest first. It needs no lock, because the file is replaced whole."""
-        return [Rule(**each) for each in json.loads(self._rules.read_text())["rules"]]
+        return [Rule(**each) for each in json.loads(read_bytes(self._rules))["rules"]]
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[int]:
@@ -184,7 +183,7 @@ class RuleFile:
     def _changing(self) -> Iterator[list[Rule]]:
         """Stores what the block does to the list, and gives new rules their ids."""
         with self.locked() as armed:
-            stored = json.loads(self._rules.read_text())
+            stored = json.loads(read_bytes(self._rules))
             last_id, rules = stored["last_id"], [Rule(**each) for each in stored["rules"]]
             yield rules
             for index, rule in enumerate(rules):
@@ -193,7 +192,7 @@ class RuleFile:
                     rules[index] = replace(rule, id=last_id)
             fresh = self._rules.with_suffix(".new")
             fresh.write_text(json.dumps({"last_id": last_id, "rules": [asdict(each) for each in rules]}))
-            fresh.replace(self._rules)
+            os.replace(fresh, self._rules)
             keys: set[int] = {CLIENT_APIS[each.api].key for each in rules if each.is_active and each.api != REGISTRY}
             keys |= {STREAMS for each in rules if each.event}
             os.pwrite(armed, bytes(key in keys for key in range(CHAOS)), 0)

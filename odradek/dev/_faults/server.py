@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import json
-import socket
 import threading
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek._platform.processes import open_channel
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.requests._holds.changes import changes_so_far
 from odradek.broker.server import BrokerServer
@@ -47,14 +47,13 @@ _OF_MEMBERS: Final = frozenset(
 
 
 class DevServer(BrokerServer):
-    """`directory` is the cluster's. Each line on the socket `control` is `[NUMBER, QUESTION, SUBJECT]`, and is
+    """`directory` is the cluster's. Each line on the channel `control` is `[NUMBER, QUESTION, SUBJECT]`, and is
     answered with `[NUMBER, ANSWER, ERROR]`. An answer with the number 0 says that the broker has started."""
 
-    def __init__(self, directory: Path, control: int, config: KafkaConfig, must_stop: Callable[[], bool]) -> None:
+    def __init__(self, directory: Path, control: str, config: KafkaConfig, must_stop: Callable[[], bool]) -> None:
         super().__init__(config, must_stop=must_stop, make_socket_server=self._with_gate)
         self._rules = RuleFile(directory)
-        self._control = socket.socket(fileno=control)
-        self._control.set_inheritable(False)
+        self._control = open_channel(control)
         self._questions = self._control.makefile("rb")
         self._lock = threading.Lock()
         self._members: dict[tuple[str, str], Request] = {}

@@ -7,6 +7,7 @@ import select
 import stat
 from typing import BinaryIO
 
+from odradek._platform.streams import is_broken_pipe
 from odradek.cli._records.undecodable import Lenient
 from odradek.client.batches import Batch, Fetched, reading
 from odradek.client.errors import CommandError
@@ -53,7 +54,7 @@ class Printer:
             # Whatever is still buffered would fail again when the interpreter exits.
             with open(os.devnull, "wb") as nowhere:
                 os.dup2(nowhere.fileno(), self._out.fileno())
-            if not isinstance(error, BrokenPipeError):
+            if not is_broken_pipe(error):
                 raise CommandError(f"cannot write the records: {error.strerror}") from None
             self.is_closed = True
             return fetched.first

@@ -1,0 +1,16 @@
+"""What differs between POSIX and Windows: `files`, `sockets`, `processes` and the standard `streams`.
+
+Each of these modules is the standard library's own behavior on POSIX, and takes its counterpart from `windows` there.
+The differences of macOS stay with the code that they concern. This module imports nothing, so anyone may ask it.
+"""
+
+import sys
+from typing import Final
+
+IS_WINDOWS: Final = sys.platform == "win32"
+ALTERNATIVE: Final = "use WSL or the container image"
+
+
+def left_out(feature: str) -> str:
+    """The line that refuses a feature on Windows."""
+    return f"{feature} is not available on Windows; {ALTERNATIVE}"
