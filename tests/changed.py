@@ -38,6 +38,7 @@ COVERED_BY = {
     "network/protocol/": _PROTOCOL,
     "odradek/": _CLUSTERS,
     "odradek/_chaos/": _CHAOS,
+    "odradek/_platform/": f"{_CLUSTERS} {_REQUESTS} unit/log unit/network unit/cli",
     "odradek/_registry/": f"{_HOUSE} registry",
     "odradek/cli/": f"{_HOUSE} {_NAMES} unit/cli contract/test_*command*.py",
     "odradek/cli/_kafka_tools/": f"{_HOUSE} unit/container",
@@ -65,7 +66,8 @@ LONG_SUITES = {
     "broker/api/ broker/requests/ broker/turns/ network/protocol/ network/client/ odradek/client/":
         "clients differential applications",
     "log/ network/": "bulk fallback reference faults fuzz",
-    "log/_disk.py log/_directory/ log/files/ network/server/ odradek/dev/ odradek/_processes/": "macos",
+    "log/_disk.py log/_directory/ log/files/ network/server/ odradek/dev/ odradek/_processes/": "macos windows",
+    "odradek/_platform/ tests/windows/": "windows",
     "broker/_tiering/ log/_remote/ odradek/cli/_remote/": "tiering",
     "controller/zk/": "zookeeper",
     "broker/console/": "console",

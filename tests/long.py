@@ -29,6 +29,7 @@ SPECIAL = {
     "bulk": ({"ODRADEK_TEST_BULK": "1"}, ["-m", "not on_kafka", *_BULK_FILES]),
     "fallback": ({"ODRADEK_NO_EXTENSIONS": "1"}, ["-m", "not on_kafka", "tests/unit/log", "tests/contract"]),
     "macos": ({"PYTHONPATH": str(ROOT / "tests" / "macos")}, ["-m", "portable"]),
+    "windows": ({}, ["tests/windows/test_under_wine.py"]),
     "spark-versions": (
         {"ODRADEK_TEST_ALL_SPARKS": "1"},
         ["--dist", "loadgroup", *(f"tests/spark/test_{name}.py" for name in ("releases", "limits", "endings"))],

@@ -199,7 +199,10 @@ class FolderStore:
                         (folder / name).mkdir()
                     fsync_directory(folder)  # also if it existed: its creator may not have got that far
                     folder /= name
-                os.rename(temporary, path)
+                if IS_WINDOWS:
+                    os.replace(temporary, path)
+                else:
+                    temporary.rename(path)
                 return
             self._check_root()
         raise FileNotFoundError(errno.ENOENT, "its folder keeps being removed")

@@ -10,7 +10,7 @@ import math
 import os
 import shutil
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import TypeVar
@@ -49,8 +49,11 @@ def waiting_at_most(limit_ms: int) -> Iterator[None]:
         _limit_ms.reset(token)
 
 
-def patiently(call: Callable[[], T], *paths: str) -> T:
-    """Repeat a call on these paths until no holder refuses it. Raises `OSError` and `HeldError`."""
+def patiently(call: Callable[[], T], path: str, removed: Sequence[str] = ()) -> T:
+    """Repeat a call on `path` until no holder refuses it. Raises `OSError` and `HeldError`.
+
+    `removed` are the files and folders whose names the call takes away.
+    """
     waited_ms = held_ms = 0
     while True:
         try:
@@ -59,8 +62,8 @@ def patiently(call: Callable[[], T], *paths: str) -> T:
             if error.winerror not in (*_OF_A_HOLDER, *_AMBIGUOUS):
                 raise
             if waited_ms >= _limit_ms.get():
-                raise HeldError(f"{plain_path(paths[0])} is in use") from error
-            if error.winerror in _OF_A_HOLDER or any(map(_is_open, paths)):
+                raise HeldError(f"{plain_path(path)} is in use") from error
+            if error.winerror in _OF_A_HOLDER or any(map(_is_open, removed)):
                 held_ms = waited_ms
             elif waited_ms - held_ms > _DOUBT_MS:
                 raise
@@ -91,7 +94,7 @@ def refuses_rename(path: str) -> bool:
 
 
 def remove_tree(path: str) -> None:
-    patiently(lambda: shutil.rmtree(long_path(path)), path)
+    patiently(lambda: shutil.rmtree(long_path(path)), path, [long_path(path)])
 
 
 def discard_tree(path: str | os.PathLike[str]) -> None:

@@ -125,7 +125,8 @@ def fsync(fd: int) -> None:
 
 def replace(source: Path, target: Path) -> None:
     """It waits until nobody has the target open, not even this process."""
-    patiently(partial(os.replace, source, target), os.fspath(source), os.fspath(target))
+    names = os.fspath(source), os.fspath(target)
+    patiently(partial(os.replace, *names), names[0], names)
 
 
 rename = replace
@@ -138,7 +139,7 @@ def unlink(path: Path) -> None:
     aside = os.path.join(long_path(os.path.dirname(path)), f"{os.getpid()}-{next(_deletions)}.deleted")
     replace(path, aside)
     with suppress(HeldError, FileNotFoundError):  # a broker removes such files at its start, and with their folder
-        patiently(partial(os.unlink, aside), aside)
+        patiently(partial(os.unlink, aside), aside, [aside])
 
 
 class statvfs_result(NamedTuple):

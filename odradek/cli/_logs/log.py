@@ -6,9 +6,12 @@ import contextlib
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import click
 
+from odradek._platform import IS_WINDOWS
+from odradek._platform.files import long_path, plain_path
 from odradek.cli._logs import give_up, scrub, set_aside
 from odradek.cli._logs.log_decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
 from odradek.cli._terminal.output import is_for_people, item, line, output_option
@@ -19,6 +22,13 @@ from odradek.log.tools.verify import Severity, Verifier, is_log_directory, log_b
 from odradek.timer.plurals import counted
 
 DECODERS = {"offsets": offsets_decoder, "transactions": transaction_log_decoder, "share": share_state_decoder}
+
+
+class _LogPath(click.Path):
+    """On Windows, the folders of some topics can be reached only by a long path."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        return super().convert(long_path(value) if IS_WINDOWS else value, param, ctx)
 
 
 @click.group("log")
@@ -32,7 +42,7 @@ command.add_command(set_aside.command)
 
 
 @command.command("dump")
-@click.argument("files", nargs=-1, required=True, type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.argument("files", nargs=-1, required=True, type=_LogPath(exists=True, dir_okay=False, path_type=Path))
 @click.option("--deep-iteration", is_flag=True, help="Show the records of each batch.")
 @click.option("--print-data-log", is_flag=True, help="Show keys and payloads too; implies --deep-iteration.")
 @click.option(
@@ -81,23 +91,23 @@ def dump(
     )
     problems = False
     for path in files:
-        line(f"Dumping {path}")
+        line(f"Dumping {plain_path(str(path))}")
         try:
             for each in dump_file(path, options):
                 problems = problems or each.kind == "problem"
-                item(format_item(each), {"file": str(path), "kind": each.kind, **each.fields})
+                item(format_item(each), {"file": plain_path(str(path)), "kind": each.kind, **each.fields})
         except (ValueError, LogError, OSError) as error:
             problems = True
             if is_for_people():
                 click.echo(f"{path}: {error}", err=True)
             else:
-                item("", {"file": str(path), "kind": "problem", "text": str(error)})
+                item("", {"file": plain_path(str(path)), "kind": "problem", "text": str(error)})
     if problems:
         sys.exit(1)
 
 
 @command.command("verify")
-@click.argument("directory", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.argument("directory", type=_LogPath(exists=True, file_okay=False, path_type=Path))
 @click.option("--shallow", is_flag=True, help="Check batches only, not the records in them.")
 @click.option("--quiet", is_flag=True, help="Show errors only.")
 @output_option

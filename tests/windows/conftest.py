@@ -1,0 +1,1 @@
+collect_ignore = ["native"]  # a Windows Python runs that folder

@@ -1,0 +1,130 @@
+"""`odradek dev` and the client commands, through the program that pip has installed."""
+
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from urllib.request import ProxyHandler, build_opener
+
+import pytest
+from support import IS_WINE, ODRADEK, START_S, descendants, eventually, have_ended, run
+
+DEV = ("dev", "--brokers=1", "--port=0", f"--ready-timeout-ms={START_S * 1000}")
+REFUSAL = rb"[^\n]* is not available on Windows; use WSL or the container image\s*"
+
+
+def odradek(*arguments, **options):
+    return run(ODRADEK, *arguments, **options)[0]
+
+
+class TestDetached:
+    @pytest.fixture(scope="class", autouse=True)
+    def note(self, temporary):
+        before = os.listdir(temporary)
+        assert odradek(*DEV, "--detach", "--override=offsets.topic.num.partitions=3").startswith(b"ready: ")
+        notes = Path(os.environ["XDG_STATE_HOME"], "odradek", "dev")
+        [path] = notes.glob("*.json")
+        note = json.loads(path.read_text())
+        servers = descendants(note["pid"])
+        yield note
+        odradek("dev", "stop")
+        assert have_ended(servers)
+        assert os.listdir(temporary) == before
+        eventually(lambda: not os.listdir(notes))
+
+    def test_status_and_logs(self, note):
+        assert note["bootstrap"].encode() in odradek("dev", "status")
+        assert b"WARNING" not in (shown := odradek("dev", "logs", "-n", "1000"))
+        assert b"INFO" in shown
+
+    def test_the_console_and_the_metrics(self, note):
+        odradek("topics", "create", "shown")
+        url, fetch = note["console"], build_opener(ProxyHandler({})).open
+        assert b"<title>" in fetch(url).read()
+        assert "javascript" in fetch(url + "app.js").headers["Content-Type"]
+        assert b'"shown"' in fetch(url + "api/topics").read()
+        assert b"kafka_server" in fetch(url.replace("console/", "metrics")).read()
+
+    def test_the_tour(self):
+        odradek("topics", "create", "orders", "-p", "6", "--config", "retention.ms=1d")
+        odradek("produce", "orders", "--key-separator", ":", data="zoë:3 äpfel €\r\n".encode())
+        shown = odradek("consume", "orders", "--from-beginning", "--max", "1", "--print-key", "--group", "tour")
+        assert shown == "zoë\t3 äpfel €\n".encode()
+        assert b"tour" in odradek("groups", "list")
+        assert b"\\\\?" not in (directories := odradek("log-dirs", "describe"))
+        assert "Zoë A".encode() in directories
+
+    def test_streams_are_binary(self):
+        data = bytes(each for each in range(256) if each != 10) + b"\n\x1a\nend\n"
+        odradek("produce", "binary", data=data)
+        assert odradek("consume", "binary", "--from-beginning", "--max", "3") == data
+
+    def test_a_line_is_sent_while_the_pipe_stays_open(self):
+        odradek("topics", "create", "live")
+        with subprocess.Popen([ODRADEK, "produce", "live"], stdin=subprocess.PIPE) as producer:
+            producer.stdin.write(b"first\n")
+            producer.stdin.flush()
+            assert odradek("consume", "live", "--from-beginning", "--max", "1") == b"first\n"
+        assert producer.returncode == 0
+
+    def test_a_reader_that_leaves_ends_the_consumer_quietly(self):
+        odradek("produce", "many", data=b"%1000d\n" % 1 * 2000)
+        command = [ODRADEK, "consume", "many", "--from-beginning"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as consumer:
+            consumer.stdout.readline()
+            consumer.stdout.close()
+            assert consumer.stderr.read() == b""
+
+    def test_an_argument_is_no_pattern(self, tmp_path):
+        (tmp_path / "a file").touch()
+        odradek("produce", "starred", "--key-separator", "*", data=b"key*value\n", directory=tmp_path)
+        assert odradek("consume", "starred", "--from-beginning", "--max", "1") == b"value\n"
+
+
+CTRL_C = """
+import sys, win32api, win32console
+win32console.FreeConsole()
+win32console.AttachConsole(int(sys.argv[1]))
+win32api.SetConsoleCtrlHandler(None, True)
+win32console.GenerateConsoleCtrlEvent(0, 0)
+"""
+
+
+def test_ctrl_c_stops_the_cluster_cleanly(tmp_path):
+    command = [ODRADEK, *DEV, f"--data-dir={tmp_path}"]
+    streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    with subprocess.Popen(command, creationflags=subprocess.CREATE_NO_WINDOW, **streams) as dev:
+        try:
+            assert dev.stdout.readline().startswith(b"ready: ")
+            run(sys.executable, "-c", CTRL_C, str(dev.pid))
+            assert (dev.wait(90), dev.stdout.read()) == (0, b"")
+        finally:
+            dev.kill()
+    assert (tmp_path / "broker-0" / "data" / ".kafka_cleanshutdown").exists()
+
+
+def test_a_port_in_use_is_not_taken():
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        errors = run(ODRADEK, *DEV, f"--port={other.getsockname()[1]}", code=1)[1]
+    assert b"is in use" in errors
+
+
+@pytest.mark.skipif(not IS_WINE, reason="only the rules for Wine reserve a known port")
+def test_a_reserved_port_is_explained():
+    assert b"Hyper-V or WSL may have reserved this port" in run(ODRADEK, *DEV, "--port=20000", code=1)[1]
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    ["registry", "dev --port=0 --registry-port=0", "zookeeper --java --port=0", "server --config=a --processes=2"],
+)
+def test_what_is_left_out_is_refused_in_one_line(arguments, tmp_path):
+    (tmp_path / "a").write_text("zookeeper.connect=127.0.0.1:1\n")
+    assert re.fullmatch(REFUSAL, run(ODRADEK, *arguments.split(), code=1, directory=tmp_path)[1])
+
+
+def test_chaos_is_refused_in_one_line(tmp_path):
+    assert re.fullmatch(REFUSAL, run(sys.executable, "-m", "pytest", "--kafka-chaos=1", code=4, directory=tmp_path)[1])

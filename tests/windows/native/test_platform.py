@@ -1,0 +1,161 @@
+"""The calls of `odradek._platform` behave as those of POSIX."""
+
+import contextlib
+import os as real_os
+import selectors
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+
+import psutil
+import pytest
+from support import eventually, have_ended, hold
+
+from odradek._platform import processes
+from odradek._platform.files import HeldError, fcntl, long_path, os, plain_path, waiting_at_most
+from odradek._platform.sockets import Selector
+
+BYTES = b"a\r\nb\n\x1a\x00c"
+
+
+@pytest.fixture
+def file(tmp_path):
+    fd = os.open(path := tmp_path / "file", os.O_RDWR | os.O_CREAT | os.O_EXCL)
+    yield path, fd
+    os.close(fd)
+
+
+def test_bytes_are_written_and_read_at_their_positions(file):
+    path, fd = file
+    assert os.write(fd, BYTES) == os.pwrite(fd, memoryview(BYTES), 10) == 8
+    assert path.read_bytes() == os.pread(fd, 100, 0) == BYTES + b"\0\0" + BYTES
+    assert os.pread(fd, 100, 18) == os.pread(fd, 100, 1 << 33) == os.pread(fd, 0, 1) == b""
+    os.ftruncate(fd, 3)
+    assert path.read_bytes() == b"a\r\n"
+
+
+def test_errors_are_those_of_the_standard_library(file, tmp_path):
+    with pytest.raises(FileNotFoundError, match="missing"):
+        os.open(tmp_path / "missing", os.O_RDONLY)
+    with pytest.raises(FileExistsError):
+        os.open(file[0], os.O_WRONLY | os.O_CREAT | os.O_EXCL)
+    with pytest.raises(FileNotFoundError):
+        os.unlink(tmp_path / "missing")
+    with pytest.raises(PermissionError):  # no holder is the reason, so the wait ends
+        os.open(tmp_path, os.O_RDWR)
+
+
+def test_a_file_that_is_only_read_can_be_synced(file):
+    fd = os.open(file[0], os.O_RDONLY)
+    os.fsync(fd)
+    os.close(fd)
+
+
+def test_the_name_of_an_open_file_is_free_once_it_is_deleted(file):
+    path, fd = file
+    os.pwrite(fd, b"old", 0)
+    os.unlink(path)
+    os.close(os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL))
+    assert (path.read_bytes(), os.pread(fd, 3, 0)) == (b"", b"old")
+
+
+@pytest.mark.parametrize("held", ["source", "target"])
+def test_a_rename_outwaits_its_holder(tmp_path, held):
+    for name in ("source", "target"):
+        (tmp_path / name).write_text(name)
+    with hold(tmp_path / held) as handle:
+        with waiting_at_most(50), pytest.raises(HeldError, match="is in use"):
+            os.replace(tmp_path / "source", tmp_path / "target")
+        threading.Timer(3, handle.Close).start()  # longer than an error without a holder is doubted
+        os.replace(tmp_path / "source", tmp_path / "target")
+    assert [each.read_text() for each in tmp_path.iterdir()] == ["source"]
+
+
+def test_a_lock_excludes_others_but_lets_them_read(tmp_path):
+    (path := tmp_path / "lock").write_text("note")
+    with path.open() as other:
+        with path.open("r+") as owner:
+            fcntl.flock(owner, fcntl.LOCK_EX)
+            with pytest.raises(BlockingIOError):
+                fcntl.flock(other, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            assert other.read() == "note"
+        fcntl.flock(other, fcntl.LOCK_EX)
+
+
+@pytest.mark.parametrize("plain", [r"C:\a b\c", r"\\server\share\c"])
+def test_long_paths(plain):
+    path = long_path(plain.replace("\\c", "/x/../c"))
+    assert path.startswith("\\\\?\\")
+    assert (long_path(path), plain_path(path)) == (path, plain)
+
+
+def test_the_selector_takes_more_sockets_than_select():
+    with contextlib.ExitStack() as stack, Selector() as selector:
+        pairs = [[stack.enter_context(each) for each in socket.socketpair()] for _ in range(600)]
+        for reader, _ in pairs:
+            selector.register(reader, selectors.EVENT_READ)
+        assert selector.select(0.01) == []
+        pairs[-1][1].send(b"x")
+        pairs[0][1].close()
+        eventually(lambda: {key.fileobj for key, _ in selector.select(1)} == {pairs[0][0], pairs[-1][0]})
+
+
+def test_a_channel_admits_only_the_holder_of_its_token(monkeypatch):
+    with contextlib.closing(processes.Channel()) as channel:
+        with socket.create_connection(("127.0.0.1", int(channel.name))) as stranger:
+            stranger.sendall(bytes(16))
+            assert channel.connection(0.5) is None
+        monkeypatch.setattr(real_os, "environ", dict(channel.environment))
+        with processes.open_channel(channel.name) as child:
+            channel.connection(5).sendall(b"x")
+            assert child.recv(1) == b"x"
+
+
+SERVER = """
+import os, subprocess, sys
+from odradek.dev.parent import end_with_parent
+from odradek.dev.stop_request import StopRequest
+end_with_parent()
+stop = StopRequest()
+helper = subprocess.Popen([sys._base_executable, "-c", "input()"], stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
+print(os.getpid(), helper.pid, flush=True)
+while not stop.is_set:
+    stop.wait(20)
+    print(flush=True)
+"""
+
+
+@pytest.fixture
+def server(tmp_path):
+    with (output := tmp_path / "output").open("wb") as file:
+        child = processes.start_program([sys.executable, "-c", SERVER], file, subprocess.STDOUT, is_server=True)
+    pid, helper = map(int, eventually(lambda: "\n" in output.read_text() and output.read_text().split()))
+    assert pid == child.pid
+    yield child, psutil.Process(helper), output
+    child.kill()
+    child.wait()
+
+
+def test_a_child_is_paused_resumed_and_asked_to_stop(server):
+    child, _, output = server
+    for number in (processes.SIGCONT, processes.SIGSTOP, processes.SIGSTOP):
+        child.send_signal(number)
+    time.sleep(0.5)
+    written = output.read_bytes()
+    time.sleep(0.5)
+    assert output.read_bytes() == written
+    child.send_signal(processes.SIGCONT)
+    eventually(lambda: output.read_bytes() != written)
+    child.send_signal(signal.SIGTERM)
+    assert child.wait(60) == 0
+
+
+def test_a_kill_ends_the_helpers_too(server):
+    child, helper, _ = server
+    helper.suspend()  # or it would end with its input
+    processes.kill_session(child)
+    assert child.wait(60) == 137
+    assert have_ended([helper])
