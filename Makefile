@@ -38,8 +38,10 @@ PYTEST := $(BIN)/python -m pytest $(PLUGINS) -n $(WORKERS) --dist loadfile --no-
 size = ODRADEK_TEST_SIZE=$(or $(ODRADEK_TEST_SIZE),$(1))
 # Runs two commands side by side, and fails if one of them does.
 beside = $(1) & $(2); status=$$?; wait $$! || status=1; exit $$status
+# The code for Windows is checked apart, with a cache of its own.
+MYPY := $(BIN)/mypy && $(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32 -p odradek._platform
 # Runs tests beside mypy, whose output appears only if it fails. The last line has the result of both.
-beside_mypy = @failed=; $(BIN)/mypy >$(VENV)/mypy.log 2>&1 & $(1) || failed=pytest; \
+beside_mypy = @failed=; { $(MYPY); } >$(VENV)/mypy.log 2>&1 & $(1) || failed=pytest; \
 	wait $$! || { cat $(VENV)/mypy.log; failed="mypy$${failed:+ and $$failed}"; }; \
 	if [ "$$failed" ]; then echo "FAILED: $$failed"; exit 1; else echo "PASSED: ruff, mypy and pytest"; fi
 # Prints the slowest tests, and each suite's minutes beside its budget.
@@ -120,7 +122,7 @@ lint: $(VENV)/.test
 	$(BIN)/ruff format --check .
 
 types: $(VENV)/.test
-	$(BIN)/mypy
+	$(MYPY)
 
 unit: $(VENV)/.compiled
 	$(UNIT_TESTS)

@@ -19,7 +19,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from odradek._calls.advice import for_python
-from odradek._platform.processes import start_program
 from odradek.dev._program import ODRADEK
 from odradek.dev._template.fork import Fork
 from odradek.dev._template.owner import TEMPLATE
@@ -167,6 +166,8 @@ class SupervisorProcess:
 
 
 def _launch(arguments: Sequence[str], token: str, output: int, errors: int) -> Fork | subprocess.Popen[bytes]:
+    from odradek._platform.processes import start_program  # only now, since `unsupported_platform` explains a failure
+
     command = [sys.executable, *ODRADEK[1:], "dev", "--control", *arguments]  # `sys.executable` may have changed
     environment = {**os.environ, _TOKEN: token}
     TEMPLATE.prepare()

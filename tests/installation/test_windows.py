@@ -1,4 +1,7 @@
-"""On Windows, which is imitated by its platform name and its missing modules, everything says what to use instead."""
+"""On a Windows that cannot run a broker, everything says what to use instead. The suite `windows` tests one that can.
+
+It is imitated by its platform name, its version and its missing modules.
+"""
 
 import subprocess
 import sys
@@ -7,8 +10,14 @@ import pytest
 
 from tests.installation.environments import write
 
-MESSAGE = "Windows is not supported; use WSL or the container image"
-WINDOWS = "import sys; sys.platform = 'win32'; sys.modules.update(fcntl=None, resource=None, termios=None)\n"
+MESSAGE = "Windows before version 10 is not supported; use WSL or the container image"
+
+
+def windows(major):
+    return (
+        "import pathlib, sys, types; sys.platform = 'win32'; sys.modules.update(fcntl=None, resource=None, termios=None)\n"
+        f"sys.getwindowsversion = lambda: types.SimpleNamespace(major={major})\n"
+    )
 
 
 def run(directory, *arguments):
@@ -20,20 +29,25 @@ def run(directory, *arguments):
 
 @pytest.mark.parametrize("module", ["odradek", "broker"])
 def test_commands(tmp_path, module):
-    program = f"import runpy\n{WINDOWS}sys.argv[1:] = ['dev']; runpy.run_module('{module}', run_name='__main__')"
+    program = f"import runpy\n{windows(6)}sys.argv[1:] = ['dev']; runpy.run_module('{module}', run_name='__main__')"
     assert run(tmp_path, "-c", program) == (1, "", f"odradek: {MESSAGE}\n")
 
 
-def test_a_cluster_in_a_program(tmp_path):
+@pytest.mark.parametrize(
+    ("major", "message"), [(6, MESSAGE), (10, "; install it again, or use WSL or the container image")], ids=str
+)
+def test_a_cluster_in_a_program(tmp_path, major, message):
     # The standard library chooses its implementation when it is imported.
-    program = f"import subprocess, tempfile, socket\n{WINDOWS}from odradek import Cluster; Cluster().start()"
-    assert run(tmp_path, "-c", program)[2].endswith(f"ClusterError: {MESSAGE}\n")
+    program = f"import subprocess, tempfile, socket\n{windows(major)}from odradek import Cluster; Cluster().start()"
+    last = run(tmp_path, "-c", program)[2].splitlines()[-1]
+    assert last.startswith("odradek.errors.ClusterError: ")
+    assert last.endswith(message)
 
 
 def test_fixtures(tmp_path):
     tests = "def test_one(kafka_topic): pass\ndef test_three(kafka_cluster): pass\ndef test_without(): pass\n"
     options = "-q", "-rN", "-p", "no:asyncio"  # on Python 3.14, that plugin would import a module of the real Windows
-    _, shown, _ = run(write(tmp_path, {"test_it.py": WINDOWS + tests}), "-m", "pytest", *options)
+    _, shown, _ = run(write(tmp_path, {"test_it.py": windows(6) + tests}), "-m", "pytest", *options)
     assert shown.splitlines().count(f"odradek: {MESSAGE}") == 2
     assert "1 passed, 2 errors" in shown
     assert "ModuleNotFoundError" not in shown

@@ -37,7 +37,7 @@ _STOP_CHANNEL = "ODRADEK_PARENT_CHANNEL"
 
 
 class Child(subprocess.Popen[bytes]):
-    """It has a hidden console of its own, and writes its text as UTF-8."""
+    """It writes its text as UTF-8."""
 
     def __init__(self, command: Sequence[str], environment: Mapping[str, str], **options: Any) -> None:
         self.job: Any = None
@@ -50,7 +50,7 @@ class Child(subprocess.Popen[bytes]):
             # `multiprocessing` goes around it in the same way.
             environment["__PYVENV_LAUNCHER__"] = sys.executable
             command = [getattr(sys, "_base_executable", sys.executable), *command[1:]]
-        super().__init__(command, env=environment, creationflags=subprocess.CREATE_NO_WINDOW, **options)
+        super().__init__(command, env=environment, **options)
 
     def send_signal(self, sig: int) -> None:
         if self.poll() is not None:
@@ -86,7 +86,10 @@ def start_program(
 ) -> subprocess.Popen[bytes]:
     assert not descriptors, "a child opens a Channel instead"
     environment = os.environ if environment is None else environment
-    child = Child(command, environment, stdin=subprocess.DEVNULL, stdout=stdout, stderr=stderr, cwd=directory)
+    # A server has a hidden console, or each of its helpers would open a window. A supervisor needs none.
+    console = subprocess.CREATE_NO_WINDOW if is_server else subprocess.DETACHED_PROCESS
+    streams = {"stdin": subprocess.DEVNULL, "stdout": stdout, "stderr": stderr}
+    child = Child(command, environment, cwd=directory, creationflags=console, **streams)
     if is_server:
         try:
             child.job = _job_of(child.pid)

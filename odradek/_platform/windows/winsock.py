@@ -65,7 +65,7 @@ class Selector(selectors.SelectSelector):
         if not keys:
             pause(SystemClock(), timeout_ms)
             return []
-        polled = (_Polled * len(keys))(*((key.fd, _MASKS[key.events], 0) for key in keys))
+        polled = (_Polled * len(keys))(*(_Polled(key.fd, _MASKS[key.events]) for key in keys))
         if _winsock.WSAPoll(polled, len(keys), timeout_ms) < 0:
             raise ctypes.WinError(ctypes.get_last_error())
         found = zip(keys, (each.revents for each in polled), strict=True)
