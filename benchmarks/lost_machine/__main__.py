@@ -70,7 +70,7 @@ def measure(network: Network, fault: Fault, options: argparse.Namespace, stack: 
     for number in MACHINES:
         machines.start_zookeeper(number)
     victim = machines.wait_for_quorum().index("leader" if fault.has_roles else "follower")
-    other, settings = (victim + 1) % 3, dict(each.split("=", 1) for each in options.set)
+    other, settings = (victim + 1) % 3, {**fault.settings, **dict(each.split("=", 1) for each in options.set)}
     machines.start_brokers(options.target, victim if fault.has_roles else other, options.processes, settings)
     fault.prepare(machines)
     loads = {name: Load(machines, victim, name, "", stack) for name in options.clients}
@@ -99,6 +99,7 @@ def _cells(result: Result) -> dict[str, str]:
         **{name: f"{cost.write_s:.1f} / {cost.read_s:.1f}" for name, cost in result.costs.items()},
         "Records that failed": str(sum(cost.failed for cost in result.costs.values())),
         "Records acknowledged and lost": f"{len(lost)}, until {max(lost):.1f} s" if lost else "0",
+        "Records stored twice": str(sum(cost.repeated for cost in result.costs.values())),
         "Other machines that were isolated or expired": str(len({*result.isolated, *result.expired} - {result.victim})),
     }
 

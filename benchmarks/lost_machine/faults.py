@@ -7,14 +7,15 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from typing import NamedTuple
 
-from benchmarks.lost_machine.machines import MACHINES, Machines
+from benchmarks.lost_machine.machines import MACHINES, ZOOKEEPER_PORT, Machines
 from odradek.client._topics import create_topic
 
 _PARTITIONS, _TOPICS = 5_000, 25
+_KAFKAS_SESSION = {"zookeeper.session.timeout.ms": "18000"}
 
 
 class Fault(NamedTuple):
@@ -28,6 +29,8 @@ class Fault(NamedTuple):
     is_silent: bool = False
     """Whether the machine closes no connection, so that clients need settings."""
     prepare: Callable[[Machines], None] = lambda machines: None
+    settings: Mapping[str, str] = {}
+    """Those of the brokers that are not the installation's."""
 
 
 def _drop(machines: Machines, victim: int, rules: list[list[str]], stack: ExitStack) -> None:
@@ -38,6 +41,14 @@ def _drop(machines: Machines, victim: int, rules: list[list[str]], stack: ExitSt
 def _cut(machines: Machines, victim: int, stack: ExitStack) -> None:
     others = ",".join(host for number, host in enumerate(machines.hosts) if number != victim)
     _drop(machines, victim, machines.network.rules("both", others), stack)
+
+
+def _flap(machines: Machines, victim: int, stack: ExitStack) -> None:
+    for _ in range(5):
+        with ExitStack() as cut:
+            _cut(machines, victim, cut)
+            time.sleep(4)
+        time.sleep(3)
 
 
 def _lose(machines: Machines, victim: int, stack: ExitStack) -> None:
@@ -57,6 +68,11 @@ def _freeze(machines: Machines, victim: int, stack: ExitStack) -> None:
         stack.callback(os.kill, pid, signal.SIGCONT)
 
 
+def _freeze_all(machines: Machines, victim: int, stack: ExitStack) -> None:
+    for number in MACHINES:
+        _freeze(machines, number, stack)
+
+
 def _run_beside(command: list[str], stack: ExitStack) -> None:
     stack.callback(stack.enter_context(subprocess.Popen(command)).terminate)
 
@@ -66,12 +82,25 @@ def _spin(machines: Machines, victim: int, stack: ExitStack) -> None:
         _run_beside([sys.executable, "-c", "while True: pass"], stack)
 
 
-def _slow_syncs(machines: Machines, victim: int, stack: ExitStack) -> None:
+def _delay_syncs(machines: Machines, delay_ms: int, stack: ExitStack) -> None:
     calls = "fsync,fdatasync"
-    delay = ["strace", "-fqq", "-o", os.devnull, f"-etrace={calls}", f"-einject={calls}:delay_enter=3s"]
+    delay = ["strace", "-fqq", "-o", os.devnull, f"-etrace={calls}", f"-einject={calls}:delay_enter={delay_ms}ms"]
     _run_beside([*delay, *(f"-p{each.pid}" for each in machines.zookeepers.values())], stack)
     time.sleep(1)
+
+
+def _slow_syncs(machines: Machines, victim: int, stack: ExitStack) -> None:
+    _delay_syncs(machines, 3_000, stack)
     create_topic(machines.client, "written-slowly", 3, len(MACHINES))
+
+
+def _stall_zookeepers(machines: Machines, victim: int, stack: ExitStack) -> None:
+    """The servers keep their quorum, but hear nothing of the brokers until all sessions have expired."""
+    _delay_syncs(machines, 1_000, stack)
+    with ExitStack() as stall:
+        for number in MACHINES:
+            _drop(machines, number, [["INPUT", "-p", "tcp", "--dport", str(ZOOKEEPER_PORT), "-j", "DROP"]], stall)
+        time.sleep(10)
 
 
 def _stop_zookeeper(machines: Machines, number: int, stack: ExitStack) -> None:
@@ -109,9 +138,13 @@ FAULTS = {
     "lost": Fault("Lost", _lose, is_silent=True),
     "lost-leader": Fault("Lost, with the leaders", _lose, has_roles=True, is_silent=True),
     "thawed": Fault("Frozen for 10 s", _freeze, 10),
+    "paused": Fault("All machines frozen for 60 s", _freeze_all, 60),
+    "zookeeper-stalled": Fault("All sessions expired, and syncs take 1 s", _stall_zookeepers, 30),
     # No other broker may count as isolated, or lose its session.
     "busy": Fault("Busy cores", _spin, 20),
     "frozen": Fault("Frozen for 2 s", _freeze, 2),
+    "short-cut": Fault("Cut off for 4 s, with sessions of 18 s", _cut, 4, settings=_KAFKAS_SESSION),
+    "flapping": Fault("Cut off five times for 4 s, with sessions of 18 s", _flap, 1, settings=_KAFKAS_SESSION),
     "failover": Fault(f"Controller killed, {_PARTITIONS:,} partitions", _kill, has_roles=True, prepare=_create_many),
     "zookeeper-restart": Fault("ZooKeeper restarted", _restart_zookeepers, 1),
     "zookeeper-leader": Fault("ZooKeeper's leader lost", _lose_zookeeper, 20, has_roles=True),

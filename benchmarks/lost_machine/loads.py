@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections import defaultdict
+from collections import Counter, defaultdict
 from contextlib import ExitStack
 from itertools import count
 from pathlib import Path
@@ -35,6 +35,8 @@ class Cost(NamedTuple):
     failed: int
     lost_at_s: list[float]
     """For each record that was acknowledged and is not stored: when it was due, from the beginning of the fault."""
+    repeated: int
+    """The records that are stored more than once."""
 
 
 class Load:
@@ -77,7 +79,7 @@ class Load:
     def cost(self, began_ns: int, ended_ns: int, now_ns: int) -> Cost:
         """Of the records that were due from a second before the fault until `ended_ns`."""
         events = self._events()
-        stored = set(map(int, values_in(self._machines.client, self._topic, follows=False)))
+        stored = Counter(map(int, values_in(self._machines.client, self._topic, follows=False)))
         due = [each for each in events["due"] if began_ns - 10**9 <= each <= ended_ns]
         answered = events["failed"] | events["acked"]
         return Cost(
@@ -85,4 +87,5 @@ class Load:
             max(events["read"].get(each, now_ns) - each for each in due if each in stored) / 1e9,
             len(events["failed"].keys() & due),
             [(each - began_ns) / 1e9 for each in due if each in events["acked"] and each not in stored],
+            sum(stored[each] > 1 for each in due),
         )

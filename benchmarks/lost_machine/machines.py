@@ -25,7 +25,7 @@ from tests.support.paths import ROOT
 
 MACHINES = range(3)
 LIMIT_S = 240
-_ZOOKEEPER_PORT = 2181
+ZOOKEEPER_PORT = 2181
 _INSTALLATION = ROOT / "docs/operations/installation"
 
 
@@ -50,7 +50,7 @@ class Machines:
 
     def start_zookeeper(self, number: int) -> None:
         home = self.directory / f"zookeeper-{number}"
-        command = java_command(home, _ZOOKEEPER_PORT, self.hosts[number])
+        command = java_command(home, ZOOKEEPER_PORT, self.hosts[number])
         (home / "data").mkdir(exist_ok=True)
         (home / "data" / "myid").write_text(str(number + 1))
         settings = {"dataDir": str(home / "data"), "admin.enableServer": "false"}
@@ -61,7 +61,7 @@ class Machines:
             for prefix in ("ssl", "ssl.quorum"):
                 settings |= {f"{prefix}.keyStore.location": self._key, f"{prefix}.trustStore.location": self.ca}
         port = "secureClientPort" if self.ca else "clientPort"
-        settings |= {port: str(_ZOOKEEPER_PORT), f"{port}Address": self.hosts[number]}
+        settings |= {port: str(ZOOKEEPER_PORT), f"{port}Address": self.hosts[number]}
         Path(command[-1]).write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
         process = ManagedProcess(home.name, [*self.network.prefix(number), *command], home / "log")
         self._stack.callback(process.kill)
@@ -70,7 +70,7 @@ class Machines:
     def role(self, number: int) -> str:
         """That of its ZooKeeper server; empty while it has none."""
         with suppress(OSError), ExitStack() as stack:
-            connection = stack.enter_context(socket.create_connection((self.hosts[number], _ZOOKEEPER_PORT), 2))
+            connection = stack.enter_context(socket.create_connection((self.hosts[number], ZOOKEEPER_PORT), 2))
             if self.ca:
                 context = ssl.create_default_context(cafile=self.ca)
                 context.load_cert_chain(self._key)
@@ -84,7 +84,7 @@ class Machines:
         return list(map(self.role, MACHINES))
 
     def start_brokers(self, target: Kind, controller: int, processes: int, own: Mapping[str, str]) -> None:
-        connect = ",".join(f"{host}:{_ZOOKEEPER_PORT}" for host in self.hosts)
+        connect = ",".join(f"{host}:{ZOOKEEPER_PORT}" for host in self.hosts)
         settings = _installed("server.properties", r"zookeeper\.\w+\.timeout\.ms|min\.insync\.replicas|offsets\.[\w.]+")
         if self.ca:
             settings |= _installed(

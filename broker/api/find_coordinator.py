@@ -12,10 +12,12 @@ from __future__ import annotations
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC, partition_for
 from odradek.broker.requests._access import require
 from odradek.broker.requests._holds.topics import create_and_hold
+from odradek.broker.requests._isolated import holds_for_coordinators
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.broker.share.state.keys import coordinator_key, parse_coordinator_key
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.find_coordinator import (
@@ -61,6 +63,11 @@ def handle(call: Call[FindCoordinatorRequest]) -> FindCoordinatorResponse | None
     found = [
         _locate(call, request.key_type, topic, key, key) if key in allowed else _failed(key, denied) for key in keys
     ]
+    own = (each.key for each in found if each.node_id == call.broker.broker_id)
+    if holds_for_coordinators(
+        call, (TopicPartition(topic, _partition(call, request.key_type, topic, it)) for it in own)
+    ):
+        return None
     return _response(call, found)
 
 

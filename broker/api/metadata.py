@@ -30,7 +30,7 @@ from odradek.broker.topics.topic_admin import free
 from odradek.controller.topic_names import topic_name_fault
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._encoded import Encoded
-from odradek.network.protocol._replica_tags import is_tagged, tags_of
+from odradek.network.protocol._replica_tags import Isolated, is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import (
@@ -93,7 +93,7 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse | None:
     cluster_operations = NOT_ASKED
     if request.include_cluster_authorized_operations and 8 <= version <= 10:
         cluster_operations = operations_on_cluster(call)
-    return MetadataResponse(
+    response = MetadataResponse(
         brokers=[
             MetadataResponseBroker(node_id=node.id, host=node.host, port=node.port, rack=node.rack) for node in nodes
         ],
@@ -102,6 +102,9 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse | None:
         topics=topics,
         cluster_authorized_operations=cluster_operations,
     )
+    if broker.isolation.is_isolated and is_tagged(request):
+        response.unknown_tags = tags_of(Isolated(broker=broker.broker_id))
+    return response
 
 
 def _topics_by_id(

@@ -16,6 +16,8 @@ from typing import Any
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.offsets.service import FetchedOffset
 from odradek.broker.groups.offsets.zookeeper import fetch_from_zookeeper
+from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.broker.requests._isolated import holds_for_coordinators
 from odradek.broker.requests._signs_of_life import note_member
 from odradek.broker.requests.group_checks import by_topic, may, partition_error, require_group
 from odradek.broker.requests.registry import Call, api
@@ -54,8 +56,10 @@ def _error_form(call: Call[OffsetFetchRequest], code: ErrorCode, message: str | 
 
 
 @api(ApiKey.OFFSET_FETCH, versions=(0, 10), kafka4_from=10, error_form=_error_form)
-def handle(call: Call[OffsetFetchRequest]) -> OffsetFetchResponse:
+def handle(call: Call[OffsetFetchRequest]) -> OffsetFetchResponse | None:
     request, version = call.request, call.version
+    if version and holds_for_coordinators(call, _coordinators(call)):
+        return None
     if version >= 8:
         return OffsetFetchResponse(groups=[_group(call, group) for group in request.groups])
     wanted = _wanted(request)
@@ -67,6 +71,13 @@ def handle(call: Call[OffsetFetchRequest]) -> OffsetFetchResponse:
         return OffsetFetchResponse(topics=_topics({**zk_found, **denied}))
     error, found = _fetch(call, request.group_id, wanted)
     return OffsetFetchResponse(error_code=error, topics=_topics(found))
+
+
+def _coordinators(call: Call[OffsetFetchRequest]) -> Iterable[TopicPartition]:
+    """Of the groups that the caller may describe."""
+    for group in call.request.groups if call.version >= 8 else [call.request]:
+        if may(call, Operation.DESCRIBE, ResourceType.GROUP, group.group_id, explicit=False):
+            yield TopicPartition(OFFSETS_TOPIC, call.broker.group_coordinator.partition_for(group.group_id))
 
 
 def _wanted(request: OffsetFetchRequest) -> list[TopicPartition] | None:

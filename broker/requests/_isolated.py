@@ -10,6 +10,10 @@ could then have a later write accepted on the same connection, or ask this broke
 | of a share consumer                           | always                                                  |
 | a consumer's Fetch of a replicated partition  | if it waits, and only after its own response            |
 
+Three responses would make a client go back to an earlier offset, if the broker has been replaced. They need a recent
+sign even before it is isolated: OffsetFetch and FindCoordinator for a coordinator on this broker
+(`holds_for_coordinators`), and OFFSET_OUT_OF_RANGE beyond the end of a log (`_fetch/responses.py`).
+
 All others are served, so that the last broker of a cluster can still be read.
 """
 
@@ -58,6 +62,14 @@ def is_turned_away(broker: BrokerContext, request: Request) -> bool:
     except ProtocolError:  # the dispatcher refuses it
         return False
     return any(broker.isolation.concerns(manager.partitions.get(tp)) for tp in named(call))
+
+
+def holds_for_coordinators(call: Call[Any], coordinators: Iterable[TopicPartition]) -> bool:
+    """Whether the request is held, because this broker leads one of these partitions and may have been replaced."""
+    isolation, partitions = call.broker.isolation, map(call.broker.replica_manager.partitions.get, coordinators)
+    if is_held := any(map(isolation.doubts_offsets, filter(isolation.concerns, partitions))):
+        isolation.hold_read(call.raw)
+    return is_held
 
 
 def end_waits(broker: BrokerContext, close_unanswered: Callable[[Picks], None]) -> None:

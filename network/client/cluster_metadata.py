@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from odradek.network.protocol._replica_tags import Standing, carried
+from odradek.network.protocol._replica_tags import Isolated, Standing, carried
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
 
@@ -60,6 +60,8 @@ class ClusterMetadata:
     controller_id: int = -1
     cluster_id: str | None = None
     topics: dict[str, TopicMetadata] = field(default_factory=dict)
+    _isolated: Isolated | None = field(default=None, kw_only=True, repr=False, compare=False)
+    """It is set if the broker that has responded is isolated."""
 
     @staticmethod
     def of(response: MetadataResponse) -> ClusterMetadata:
@@ -68,6 +70,7 @@ class ClusterMetadata:
             response.controller_id,
             response.cluster_id,
             {each.name: _topic(each.name, each) for each in response.topics if each.name is not None},
+            _isolated=carried(response, Isolated),
         )
 
     def leader(self, topic: str, partition: int) -> BrokerAddress | None:

@@ -14,6 +14,7 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | partitions of UpdateMetadata         | `Standing`, if there is no leader or an eligible replica       |
 | Metadata request                     | empty: the client takes `Standing`                             |
 | partitions of its response           | `Standing`, as in UpdateMetadata                               |
+| its response                         | `Isolated`, if the broker is                                   |
 | OffsetForLeaderEpoch request         | empty: the broker takes `LogSummary`                           |
 | partitions of its response           | `LogSummary`, also from a follower                             |
 | the same request without topics      | `DiskNotice`                                                   |
@@ -273,6 +274,12 @@ class Standing(Message, flexible=0):
     """ZooKeeper has gone back to a backup, so any replica may have the latest records."""
     until_ms: int = int64(default=-1, tag=2)
     """When the wait ends by itself, by the controller's clock."""
+
+
+class Isolated(Message, flexible=0):
+    """From a broker that hears neither from its followers nor from ZooKeeper, so its metadata may be old."""
+
+    broker: int = int32()
 
 
 class Offsets(Struct):

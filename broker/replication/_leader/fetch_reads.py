@@ -12,7 +12,13 @@ from odradek.broker.replication._availability import Busy
 from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication._leader.cold_reads import ColdRead
 from odradek.broker.replication.partition import Partition
-from odradek.broker.replication.results import FetchEntry, FetchParams, FetchPartitionData, LogReadResult
+from odradek.broker.replication.results import (
+    CONSUMER_REPLICA_ID,
+    FetchEntry,
+    FetchParams,
+    FetchPartitionData,
+    LogReadResult,
+)
 from odradek.log._directory.admission import GO, REFUSE, Use
 from odradek.log._directory.log_dir import Lane, LogDir
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
@@ -43,6 +49,16 @@ class Replicas(Protocol):
     traffic: ReplicaTraffic
     metrics: ReplicaMetrics
     delayed: DelayedOperations
+
+
+class BeyondTheEnd(LogReadResult):
+    """A consumer has asked for a later offset than this replica has."""
+
+    __slots__ = ("partition",)
+
+    def __init__(self, partition: Partition) -> None:
+        super().__init__(ErrorCode.OFFSET_OUT_OF_RANGE)
+        self.partition = partition
 
 
 def read_entries(
@@ -183,6 +199,10 @@ def _failure(
     if code in (ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.KAFKA_STORAGE_ERROR):
         manager.metrics.topic(tp.topic).failed_fetch.mark()
         manager.metrics.all_topics.failed_fetch.mark()
-    if params.replica_id >= 0 and code is ErrorCode.OFFSET_OUT_OF_RANGE and (partition := manager.partitions.get(tp)):
-        return LogReadResult(code, log_start_offset=partition_reads.start_for_lagging(partition, data))
+    if code is ErrorCode.OFFSET_OUT_OF_RANGE and (partition := manager.partitions.get(tp)):
+        if params.replica_id >= 0:
+            return LogReadResult(code, log_start_offset=partition_reads.start_for_lagging(partition, data))
+        log = partition.log
+        if params.replica_id == CONSUMER_REPLICA_ID and log is not None and data.fetch_offset > log.log_start_offset:
+            return BeyondTheEnd(partition)
     return LogReadResult(code)

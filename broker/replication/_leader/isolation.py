@@ -1,19 +1,24 @@
 """Whether this broker may have been replaced as a leader without hearing of it.
 
-Two things show that it has not: an in-sync follower on another machine fetches, or ZooKeeper's quorum confirms the
-session. ZooKeeper is asked only while those followers are silent. Once a session has expired, neither counts until the
-controller has sent new roles: a follower may not have heard of the election yet.
+Two things are a sign that it has not: an in-sync follower on another machine fetches, or ZooKeeper's quorum confirms
+the session. ZooKeeper is asked only while those followers are silent. Once a session has expired, one follower proves
+nothing, since it may not have heard of the election yet. But a successor would stop fetching. So until the controller
+has sent new roles, the only sign is that all other replicas of all its partitions are in sync and fetch.
 
 | state         | condition                                                    | writes to replicated partitions |
 |---------------|--------------------------------------------------------------|---------------------------------|
 | `ALONE`       | No partition that it leads has such a follower.              | are appended                    |
 | `CONFIRMED`   | The last sign is more recent than `LEASE_MS`.                | are appended                    |
 | `UNCONFIRMED` | It is older, or the broker has only just begun to lead.      | are held                        |
-| `ISOLATED`    | The broker has found itself unconfirmed for `HOLD_MS`.       | close their connections         |
+| `ISOLATED`    | It is older than the session timeout.                        | close their connections         |
 
-A thawed process reads its queued requests before any timer runs, so each append compares the clock with `until_ns`.
-The hold counts from when the broker noticed, which gives such a process the time to ask. `broker/requests/_isolated.py`
-has what happens to other requests.
+Holding a write is harmless, but closing a connection makes its client repeat the writes that were under way. So that
+waits until there is a successor to go to. In between, from `slow_limit_ms` on, the broker gives no offset that a
+successor may have passed.
+
+A thawed process reads its queued requests before any timer runs, so each request compares the clock with the last sign.
+It stays unconfirmed for at least `HOLD_MS`, which gives it the time to ask. `broker/requests/_isolated.py` has what
+happens to other requests than writes.
 """
 
 from __future__ import annotations
@@ -24,10 +29,10 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.broker.replication._leader.follower_signs import NEVER_NS, FollowerSigns
+from odradek.broker.replication._leader.follower_signs import NEVER_NS, FollowerSigns, counts_from
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.network.server.request import Request
@@ -42,9 +47,11 @@ LEASE_MS: Final = 1_500
 HOLD_MS: Final = 1_500
 SILENCE_MS: Final = 500
 """After so long without a follower's sign ZooKeeper is asked, and then at this interval."""
+OFFSET_WAIT_MS: Final = 1_000
+"""A request for offsets waits at most this long for a sign."""
 TICK_MS: Final = 250
 MAX_HELD_BYTES: Final = 64 << 20
-"""A write that does not fit closes its connection."""
+"""A request that does not fit closes its connection."""
 PROBLEM: Final = "isolated: no in-sync follower fetches, and ZooKeeper does not confirm the session"
 assert TICK_MS + SILENCE_MS < LEASE_MS, "a probe must be sent while its response can still extend the lease"
 
@@ -61,13 +68,28 @@ class State(Enum):
 
 
 _WITHOUT_A_SIGN: Final = {
-    # The next state within `HOLD_MS` of the last change, and after that.
+    # The next state while the broker has patience, and afterwards.
     State.ALONE: (State.UNCONFIRMED, State.UNCONFIRMED),
     State.CONFIRMED: (State.UNCONFIRMED, State.UNCONFIRMED),
     State.UNCONFIRMED: (State.UNCONFIRMED, State.ISOLATED),
-    State.ISOLATED: (State.ISOLATED, State.ISOLATED),
+    State.ISOLATED: (State.UNCONFIRMED, State.ISOLATED),
 }
 _IN_DOUBT: Final = State.UNCONFIRMED, State.ISOLATED
+
+
+def slow_limit_ms(session_ms: int) -> int:
+    """A sign that took at most this long counts from its arrival.
+
+    A client of ZooKeeper may be silent for a third of its session timeout, so a successor can exist two thirds of it
+    after a cut. The lease of a slow sign has to end before that.
+    """
+    return max(0, min(session_ms // 3, 2 * session_ms // 3 - LEASE_MS - TICK_MS))
+
+
+class _Held(NamedTuple):
+    request: Request
+    deadline_ns: int
+    is_write: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +100,8 @@ class Surroundings:
     """The ids of the brokers on this machine, with this broker's."""
     probe: Callable[[Callable[[], None]], None]
     """Asks ZooKeeper without waiting. The argument is called if the quorum confirms the session."""
+    session_ms: Callable[[], int]
+    """The session timeout that ZooKeeper has granted."""
     end_waits: Callable[[], None]
     """It is called on the timer's thread, again and again while the broker is unconfirmed or isolated."""
     timer: Timer
@@ -92,6 +116,8 @@ class Isolation:
     def __init__(self) -> None:
         self.until_ns = _FOREVER_NS
         """Before this time of the monotonic clock, no write needs `doubts`. Lock-free: it is replaced as a whole."""
+        self._offsets_until_ns = _FOREVER_NS
+        """The same for `doubts_offsets`."""
         self.is_isolated = False
         self._state = State.ALONE
         self._lock = threading.Lock()
@@ -99,11 +125,12 @@ class Isolation:
         self._is_open = self._is_watching = False
         self._signs = FollowerSigns()
         self._silent: set[int] = set()
-        """The in-sync followers, if all were silent at the last review."""
-        self._changed_ns = self._probed_ns = self._confirmed_ns = NEVER_NS
+        """The followers whose fetches the last review has missed."""
+        self._probed_ns = self._confirmed_ns = NEVER_NS
+        self._patient_until_ns = NEVER_NS
         self._expired_epoch: int | None = None
         """The broker epoch of an expired session, until the controller has given roles to a later one."""
-        self._held: list[Request] = []
+        self._held: list[_Held] = []
         self._held_bytes = 0
 
     def open(self, around: Surroundings) -> None:
@@ -122,7 +149,7 @@ class Isolation:
         with self._lock:
             if self._is_watching:
                 return
-            self._is_watching, self.until_ns = True, NEVER_NS
+            self._is_watching, self.until_ns, self._offsets_until_ns = True, NEVER_NS, NEVER_NS
         self._tick_later()
 
     def note_roles(self, broker_epoch: int) -> None:
@@ -145,8 +172,10 @@ class Isolation:
                 self.review()
 
     def _note_confirmation(self, sent_ns: int) -> None:
+        limit_ns = slow_limit_ms(self._around.session_ms()) * _MS
         with self._lock:
-            self._confirmed_ns = max(self._confirmed_ns, sent_ns)
+            sign_ns = counts_from(sent_ns, self._around.clock.monotonic_ns(), limit_ns)
+            self._confirmed_ns = max(self._confirmed_ns, sign_ns)
         self.review()
 
     def _tick_later(self) -> None:
@@ -159,7 +188,7 @@ class Isolation:
         if self._state in _IN_DOUBT:
             self._around.end_waits()
 
-    # -- writes ------------------------------------------------------------------------------------------------------
+    # -- requests ----------------------------------------------------------------------------------------------------
 
     def is_replicated(self, partition: Partition | None) -> bool:
         """Whether it has a replica on another machine."""
@@ -173,47 +202,77 @@ class Isolation:
         """Whether a write to the partition must go to `hold`."""
         if not (self._is_watching and self.concerns(partition)) or self._around.clock.monotonic_ns() < self.until_ns:
             return False
+        return self._is_in_doubt(partition)
+
+    def doubts_offsets(self, partition: Partition | None) -> bool:
+        """Whether a successor may have passed the partition's offsets, so that a request must go to `hold_read`."""
+        if partition is None or not (self._is_watching and self.is_replicated(partition)):
+            return False
+        now_ns = self._around.clock.monotonic_ns()
+        return now_ns >= self._offsets_until_ns and self._is_in_doubt(partition) and now_ns >= self._offsets_until_ns
+
+    def _is_in_doubt(self, partition: Partition) -> bool:
+        """Call it when the last sign seems too old. A review may find a later one."""
         if self._state is State.CONFIRMED or (self._state is State.ALONE and self._followers_of(partition)):
             self.review()
         return self._state in _IN_DOUBT
 
-    def hold(self, write: Request) -> None:
-        """The write is dispatched again if the doubt ends in time. Otherwise its connection is closed."""
+    def hold(self, write: Request, timeout_ms: int) -> None:
+        """The write is dispatched again if the doubt ends while its client waits. Otherwise its connection is closed.
+
+        A `timeout_ms` that is not positive says nothing about how long the client waits.
+        """
+        self._hold(_Held(write, write.received_ns + timeout_ms * _MS if timeout_ms > 0 else _FOREVER_NS, True))
+
+    def hold_read(self, request: Request) -> None:
+        """The request is dispatched again if a sign comes soon. Otherwise a tick closes its connection."""
+        self._hold(_Held(request, self._around.clock.monotonic_ns() + (OFFSET_WAIT_MS - TICK_MS) * _MS, False))
+
+    def _hold(self, held: _Held) -> None:
         with self._lock:
-            state = self._state
-            if state is State.UNCONFIRMED and (not self._held or self._held_bytes + write.size <= MAX_HELD_BYTES):
-                self._held.append(write)
-                self._held_bytes += write.size
-                return
-        _release([write], state)
+            if (end := self._end_of(held, self._around.clock.monotonic_ns())) is None:
+                if not self._held or self._held_bytes + held.request.size <= MAX_HELD_BYTES:
+                    self._held.append(held)
+                    self._held_bytes += held.request.size
+                    return
+                end = Request.close_connection
+        end(held.request)
+
+    def _end_of(self, held: _Held, now_ns: int) -> Callable[[Request], None] | None:
+        """What to do with the request, without the lock. None lets it wait."""
+        if now_ns >= held.deadline_ns or (held.is_write and self._state is State.ISOLATED):
+            return Request.close_connection
+        if self._state in _IN_DOUBT and (held.is_write or now_ns >= self._offsets_until_ns):
+            return None
+        return _resume
+
+    def _take_ended(self, now_ns: int) -> list[Callable[[], None]]:
+        ends = [(each, self._end_of(each, now_ns)) for each in self._held]
+        self._held = [each for each, end in ends if end is None]
+        self._held_bytes = sum(each.request.size for each in self._held)
+        return [partial(end, each.request) for each, end in ends if end is not None]
 
     # -- the judgement -----------------------------------------------------------------------------------------------
 
     def review(self) -> None:
         if not self._is_watching:
             return
-        held: list[Request] = []
         with self._lock:
-            now_ns, before = self._around.clock.monotonic_ns(), self._state
-            sign_ns = self._last_sign_ns(now_ns)
-            until_ns = NEVER_NS
-            if sign_ns is not None and self._expired_epoch is None:
-                until_ns = max(sign_ns, self._confirmed_ns) + LEASE_MS * _MS
-            if sign_ns is None:
-                state = State.ALONE
-            elif now_ns < until_ns:
-                state = State.CONFIRMED
-            else:
-                state = _WITHOUT_A_SIGN[before][now_ns - self._changed_ns >= HOLD_MS * _MS]
-            self._state, self.is_isolated, self.until_ns = state, state is State.ISOLATED, until_ns
-            if state is not before:
-                self._changed_ns, self._held_bytes = now_ns, 0
-                held, self._held = self._held, []
-            if is_probe_due := sign_ns is not None and now_ns - max(sign_ns, self._probed_ns) >= SILENCE_MS * _MS:
-                self._probed_ns = now_ns
+            now_ns, before, session_ms = self._around.clock.monotonic_ns(), self._state, self._around.session_ms()
+            signs = self._signs.by_replica(now_ns, session_ms * _MS, slow_limit_ms(session_ms) * _MS)
+            sign_ns, is_probe_due = self._last_fetch_ns(signs, now_ns), False
+            if sign_ns is not None and self._expired_epoch is not None:
+                sign_ns = self._fetched_by_all_ns(signs, now_ns)
+            elif sign_ns is not None:
+                if is_probe_due := now_ns - max(sign_ns, self._probed_ns) >= SILENCE_MS * _MS:
+                    self._probed_ns = now_ns
+                sign_ns = max(sign_ns, self._confirmed_ns)
+            state = self._judge(sign_ns, now_ns, session_ms)
+            ends = self._take_ended(now_ns)
         if is_probe_due:
             self._around.probe(partial(self._note_confirmation, now_ns))
-        _release(held, state)
+        for end in ends:
+            end()
         if state is not before and state is State.ISOLATED:
             logger.warning(
                 "this broker is %s. It may have been replaced, so it closes the connections of clients that write to "
@@ -223,9 +282,26 @@ class Isolation:
         elif state is not before and before is State.ISOLATED:
             logger.info("this broker is no longer isolated")
 
-    def _last_sign_ns(self, now_ns: int) -> int | None:
+    def _judge(self, sign_ns: int | None, now_ns: int, session_ms: int) -> State:
+        """Take the next state. `sign_ns` is None if no sign is needed."""
+        if sign_ns is None:
+            state, self.until_ns, self._offsets_until_ns = State.ALONE, NEVER_NS, NEVER_NS
+        else:
+            self.until_ns = sign_ns + LEASE_MS * _MS
+            self._offsets_until_ns = sign_ns + max(LEASE_MS, slow_limit_ms(session_ms)) * _MS
+            since_ns = now_ns if self._state is State.ALONE else sign_ns  # a new leader has had no sign yet
+            noticed_ns = NEVER_NS if self._state in _IN_DOUBT else now_ns
+            patience = self._patient_until_ns, since_ns + session_ms * _MS, noticed_ns + HOLD_MS * _MS
+            self._patient_until_ns = max(patience)
+            state = _WITHOUT_A_SIGN[self._state][now_ns >= self._patient_until_ns]
+            if now_ns < self.until_ns:
+                state = State.CONFIRMED
+        self._state, self.is_isolated = state, state is State.ISOLATED
+        return state
+
+    def _last_fetch_ns(self, signs: dict[int, int], now_ns: int) -> int | None:
         """Of the in-sync followers; None if there are none. The search ends at the first that is not silent."""
-        signs, seen = self._signs.by_replica(now_ns, LEASE_MS * _MS), set(self._machine)
+        seen = set(self._machine)
         self._silent, last_ns = set(), NEVER_NS
         for each in list(self._around.partitions.slots.values()):
             if isinstance(each, Partition) and each.remote_replicas and not seen.issuperset(each.isr_state.isr):
@@ -235,6 +311,18 @@ class Isolation:
                     return last_ns
         self._silent = seen - self._machine
         return last_ns if self._silent else None
+
+    def _fetched_by_all_ns(self, signs: dict[int, int], now_ns: int) -> int:
+        """The oldest of the last fetches of all replicas that could have succeeded this broker."""
+        replicas: set[int] = set()
+        self._silent = set()
+        for each in list(self._around.partitions.slots.values()):
+            if isinstance(each, Partition) and self.concerns(each):
+                if not set(each.isr_state.isr).issuperset(each.assignment) or _NOBODY in self._followers_of(each):
+                    return NEVER_NS
+                replicas.update(each.remote_replicas)
+        self._silent = {each for each in replicas if now_ns - signs.get(each, NEVER_NS) >= SILENCE_MS * _MS}
+        return min((signs.get(each, NEVER_NS) for each in replicas), default=NEVER_NS)
 
     def _followers_of(self, partition: Partition) -> set[int]:
         """The in-sync followers on other machines, whose fetches show that this broker still leads the partition.
@@ -248,9 +336,9 @@ class Isolation:
         return {_NOBODY} if known.leader_epoch > partition.leader_epoch else followers
 
 
-def _release(writes: list[Request], state: State) -> None:
-    for write in writes:
-        if state in _IN_DOUBT:
-            write.close_connection()
-        else:
-            write.dispatch_again()
+def _resume(request: Request) -> None:
+    """A client that has hung up repeats its write elsewhere, and those that it has sent behind it."""
+    if request.is_gone:
+        request.close_connection()
+    else:
+        request.dispatch_again()

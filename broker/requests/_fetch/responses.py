@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from odradek.broker.fetching._sessions import INVALID_SESSION_ID
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_WITH_ZSTD, convert_answer, to_convert, withhold
+from odradek.broker.replication._leader.fetch_reads import BeyondTheEnd
 from odradek.broker.replication.results import EpochEndOffset as Divergence
 from odradek.broker.replication.results import FetchEntry, LogReadResult
 from odradek.broker.requests._failures import fail_request
@@ -179,6 +180,10 @@ class Responses:
     def _send_message(
         self, call: Call[Any], error: ErrorCode, session_id: int, sent: Sequence[Outcome], pause_ms: int = 0
     ) -> None:
+        isolation = self._broker.isolation
+        if any(type(each) is BeyondTheEnd and isolation.doubts_offsets(each.partition) for _, each in sent):
+            isolation.hold_read(call.raw)  # a session has moved on, so its consumer will be told to start a new one
+            return
         response = FetchResponse(error_code=error, session_id=session_id, responses=[])
         topics, leaders = response.responses, set()
         for cached, result in sent:

@@ -85,7 +85,7 @@ class Gate:
     def holds(self, produce: Produce) -> bool:
         """Whether the request is held. If not, the caller appends it, with the batches that have met a refusal."""
         if self._is_doubted(produce):
-            self._isolation.hold(produce.request)
+            self._isolation.hold(produce.request, produce.timeout_ms)
             return True
         if not (obstacles := self._obstacles(produce)):
             return False

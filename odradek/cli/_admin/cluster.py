@@ -12,7 +12,7 @@ from typing import Any
 import click
 from rich.filesize import decimal
 
-from odradek.cli._admin.health import Finding, Limits, Picture, Severity, _listing, findings, look
+from odradek.cli._admin.health import Finding, Limits, Picture, Severity, _CriticalError, _listing, findings, look
 from odradek.cli._admin.zookeeper_health import Ensemble, ServerState, zookeeper_findings, zookeeper_summary
 from odradek.cli._connection.client import bootstrap_option, cluster
 from odradek.cli._terminal.option_types import Milliseconds
@@ -33,10 +33,6 @@ UNKNOWN = 3
 _LOOK_MS = 500
 
 
-class _NoQuorumError(CommandError):
-    """Brokers without ZooKeeper cannot answer all questions, but the state is known to be critical."""
-
-
 class _ForMonitors(click.Command):
     """Whatever keeps it from looking ends with `UNKNOWN`: 2, of a wrong command line, would be critical."""
 
@@ -53,7 +49,7 @@ class _ForMonitors(click.Command):
 def _unknown() -> Iterator[None]:
     try:
         yield
-    except _NoQuorumError:
+    except _CriticalError:
         raise
     except CommandError as error:
         raise CommandError(str(error), exit_code=UNKNOWN) from None
@@ -240,7 +236,8 @@ def health(
          disk, failures of tiered storage, too many partitions without their preferred leader, processes of one
          machine with different listeners or certificates, or a ZooKeeper server that does not serve
       2  critical: no controller, partitions offline or under min.insync.replicas, fewer brokers than --brokers,
-         an unresponsive broker, a failed log directory, a full disk, a damaged leader, or no ZooKeeper quorum
+         an unresponsive or isolated broker, a failed log directory, a full disk, a damaged leader, or no ZooKeeper
+         quorum
       3  unknown: no broker responded, the user is not authorized, or the command line is invalid
     """
     limits = Limits(disk_warning, disk_critical, skew_warning, brokers, ignore_tiering)
@@ -277,8 +274,8 @@ def _settled(
         found = zookeeper_findings(servers)
         text = "; ".join([*(each.text for each in found), str(last)])
         if any(each.severity is Severity.CRITICAL for each in found):
-            raise _NoQuorumError(f"no ZooKeeper server serves: {text}", exit_code=Severity.CRITICAL)
-        raise CommandError(text)
+            raise _CriticalError(f"no ZooKeeper server serves: {text}")
+        raise _CriticalError(text) if isinstance(last, _CriticalError) else CommandError(text)
     return last, servers
 
 

@@ -44,6 +44,7 @@ _NO_CONFIGS = (
     "a broker has sent metadata, but none sends the topics' configs, so ZooKeeper probably has no quorum; "
     "--zookeeper checks its servers"
 )
+_ISOLATED = "reaches neither ZooKeeper's quorum nor its in-sync followers"
 _OUTSIDE: dict[int, str] = {
     History.AHEAD: "replicas that are ahead of their leaders stay out of the ISR. To keep their records, as after a "
     "restore of ZooKeeper, stop all brokers, run `odradek cluster mark-restored`, and start these brokers first; the "
@@ -72,6 +73,13 @@ class Severity(IntEnum):
     OK = 0
     WARNING = 1
     CRITICAL = 2
+
+
+class _CriticalError(CommandError):
+    """The brokers cannot answer all questions, but the state is known to be critical."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, exit_code=Severity.CRITICAL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,6 +157,7 @@ class Picture:
     on_one_machine: list[TopicPartition] = field(default_factory=list, kw_only=True)
     """The partitions with several replicas on one machine, apart from those that are being reassigned."""
     _running: dict[TopicPartition, Ongoing] = field(default_factory=dict, kw_only=True)
+    _isolated: list[int] = field(default_factory=list, kw_only=True)
     _machines: Machines = field(default_factory=Machines, kw_only=True)
 
     @property
@@ -227,6 +236,11 @@ def look(client: ClusterClient) -> Picture:
     """Ask everything. Raises CommandError, ApiError and OSError where nobody answers at all, or not to this user; a
     single broker that does not answer is part of the picture."""
     metadata = client.metadata()
+    if metadata._isolated is not None:
+        raise _CriticalError(
+            f"broker {metadata._isolated.broker} is isolated: it {_ISOLATED}, so its metadata may be old. Check the "
+            "network and the other machines, and ask one of their brokers"
+        )
     try:
         picture = Picture(metadata, _min_isr(client, sorted(metadata.topics)))
     except ClusterUnavailable:
@@ -244,7 +258,9 @@ def look(client: ClusterClient) -> Picture:
     answers = {}
     for broker in sorted(metadata.brokers):
         try:
-            seen = ClusterMetadata.of(client.call_broker(broker, MetadataRequest(topics=[]), _TIMEOUT_MS))
+            asked_first = MetadataRequest(topics=[], unknown_tags=MARK)
+            seen = ClusterMetadata.of(client.call_broker(broker, asked_first, _TIMEOUT_MS))
+            picture._isolated += [] if seen._isolated is None else [broker]
             picture.seen[broker] = frozenset(seen.brokers)
             picture.disks += _disks(client, broker)
             held_back = _held_back(client, broker)
@@ -298,6 +314,8 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         tell(Severity.WARNING, f"{line}; `odradek log scrub` tries again")
     if picture.silent:
         tell(Severity.CRITICAL, "brokers that do not respond", picture.silent)
+    for broker in picture._isolated:
+        tell(Severity.CRITICAL, f"broker {broker} is isolated: it {_ISOLATED}")
     offline = set(picture.offline)
     below = [tp for tp in picture.under_min_isr if tp not in offline]
     if below:

@@ -13,7 +13,7 @@ from tests.simulation.seeds import run_seed
 from tests.simulation.tiered.run import import_tiering
 
 BOUND_MS = 2_000
-ISOLATED_WITHIN_MS = 4_200
+ISOLATED_WITHIN_MS = SESSION_MS + 1_200
 _NETWORK_MS = 100
 
 

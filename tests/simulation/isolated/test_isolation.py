@@ -1,13 +1,10 @@
 """Faults whose course the tests decide. Broker 1 leads, and broker 4 is the controller."""
 
-import logging
-from collections import Counter
-from contextlib import ExitStack
-
 import pytest
 
 from odradek.broker.replication._leader import isolation
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
+from odradek.broker.requests._fetch.readers import ClientReader
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol._machine_tags import Machine
 from odradek.network.protocol.errors import ErrorCode as E
@@ -20,57 +17,14 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
-from tests.simulation.isolated.site import CONFIG, IsolatedSite
-from tests.simulation.planned import test_drains
+from tests.simulation.isolated.scripted import is_closed
 from tests.simulation.real import brokers
 from tests.simulation.real.scripted_site import TP
 from tests.simulation.real.test_holds import AT_ONCE_MS, INIT, LATEST
-from tests.simulation.tiered.run import import_tiering
 from tests.support import wire
 
 MOVED = {E.NOT_LEADER_OR_FOLLOWER}
 TIMEOUTS = "request.timeout.ms", "replica.socket.timeout.ms"
-
-
-class Scripted(IsolatedSite, test_drains.Scripted):
-    @property
-    def lines(self):
-        return [each.getMessage() for each in self.caplog.records if each.module == "isolation"]
-
-    def isolate(self, number=1):
-        self.cut_off(number)
-        self.wait(lambda: self.is_isolated(number))
-
-    def replace_frozen(self):
-        self.cluster.runtime.pause(self.cluster.brokers[1].process)
-        self.wait(lambda: self.state.leader != 1)
-
-
-@pytest.fixture
-def start(tmp_path, caplog):
-    def start(settings=None, prepare=lambda cluster: None):
-        cluster = stack.enter_context(brokers.Cluster(0, tmp_path, 4, CONFIG | (settings or {})))
-        site = Scripted(cluster, Counter())
-        site.caplog = caplog
-        prepare(cluster)
-        site.install((4, 1, 2, 3))
-        assert site.write(b"first", acks=-1).codes == set()
-        return site
-
-    import_tiering()
-    caplog.set_level(logging.INFO, "broker.replication.replica_manager")
-    with ExitStack() as stack:
-        yield start
-
-
-@pytest.fixture
-def site(start):
-    return start({"zookeeper.session.timeout.ms": "6000"})
-
-
-def is_closed(sent):
-    return sent.codes is None and sent.connection.closed
 
 
 @pytest.mark.parametrize("wait_ms", [500, 10_000])
@@ -94,8 +48,11 @@ def test_an_isolated_broker_says_so_once_and_appends_no_held_write(site):
     server = site.cluster.brokers[1].server
     site.cut_off(1)
     site.pause(2_100)
-    held = site.write(b"held")
-    site.pause(2_000)
+    site.keep_sessions()
+    held = site.write(b"held", patience_ms=30_000)
+    site.pause(3_000)
+    assert (held.connection.closed, site.lines) == (False, [])
+    site.pause(1_600)
     assert (is_closed(held), is_closed(site.write(b"late")), site.log(1).log_end_offset) == (True, True, 1)
     assert server.health.problems()["ZooKeeper"] == isolation.PROBLEM
     site.heal()
@@ -129,7 +86,7 @@ def test_a_connection_gets_what_it_is_owed_and_has_nothing_accepted_after_a_refu
             connection.send_request(wire.produce_request(topic, wire.batch([b"x"]), acks=1), 9)
         first = connection.receive_response().responses[0].partition_responses[0]
         with pytest.raises(ConnectionFailed, match="reset"):
-            connection.receive_response()
+            connection.receive_response(10_000)
         return [first.error_code]
 
     assert (site.run(send), other_log.log_end_offset, site.log(1).log_end_offset) == ([E.NONE], 1, 1)
@@ -172,7 +129,7 @@ def test_a_consumer_that_waits_at_the_end_loses_its_connection(site):
     assert is_closed(waiting)
 
 
-def test_an_isolated_coordinator_sends_members_away_but_still_tells_offsets(start):
+def test_an_isolated_coordinator_sends_members_away(start):
     site = start({"group.initial.rebalance.delay.ms": "20000", "offsets.topic.num.partitions": "1"})
     coordinator = site.answer(site.send(4, FindCoordinatorRequest(key="group"), 3)).response.node_id
     site.pause(500)
@@ -187,7 +144,6 @@ def test_an_isolated_coordinator_sends_members_away_but_still_tells_offsets(star
     commit = site.send(coordinator, OffsetCommitRequest(group_id="alone", topics=[topic]), 8)
     heartbeat = site.send(coordinator, HeartbeatRequest(group_id="group", member_id="member"), 4)
     assert [is_closed(each) for each in (joining, commit, heartbeat)] == [True] * 3
-    assert site.send(coordinator, OffsetFetchRequest(group_id="alone", topics=None), 5).codes == set()
 
 
 def test_an_isolated_coordinator_sends_transactional_producers_away(start):
@@ -271,6 +227,23 @@ def test_a_role_that_was_queued_in_a_frozen_broker_takes_no_write(start):
     site.heal()
     site.wait(lambda: site.replica(2).is_leader)
     assert (site.write(b"late", broker=2).codes, site.log(2).log_end_offset) == (None, 1)
+
+
+def test_a_leader_that_knows_of_a_newer_epoch_trusts_no_follower(long_session):
+    site = long_session
+    site.separate(1, "zookeeper")
+    site.announce_next_epoch(1)
+    site.pause(500)
+    assert (site.write(b"late", wait_ms=1_000).codes, site.log(1).log_end_offset) == (None, 1)
+
+
+def test_a_fetch_that_waited_in_a_frozen_leader_is_a_sign_only_for_its_own_wait(site):
+    site.patch(isolation.Isolation, "_tick_later", lambda _: None)
+    site.patch(ClientReader, "complete", lambda _: None)  # as if the process had not reached the fetches' timers yet
+    site.pause(700)
+    site.cut_off(1)
+    site.pause(2_100)
+    assert (site.write(b"late").codes, site.log(1).log_end_offset) == (None, 1)
 
 
 def test_a_follower_on_the_same_machine_is_no_sign(start):

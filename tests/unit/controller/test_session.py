@@ -67,6 +67,19 @@ def test_connect_string() -> None:
     assert split_connect_string("a:1/") == ("a:1", "")
 
 
+def test_a_probe_is_a_transaction_which_no_server_can_answer_by_itself(zk: ZkClient) -> None:
+    def next_zxid() -> int:
+        return zk.session.submit([SetData("/probed", b"", -1)])[0].stat.mzxid
+
+    confirmed: queue.Queue[str] = queue.Queue()
+    assert zk.session.submit([Create("/probed", b"")])[0].ok
+    before = next_zxid()
+    for path in ["/missing", *["/probed"] * 100]:
+        zk.session.probe(path, lambda path=path: confirmed.put(path))
+    assert [confirmed.get(timeout=30) for _ in range(100)] == ["/probed"] * 100
+    assert next_zxid() - before > 100
+
+
 def test_requests_and_codes(zk: ZkClient) -> None:
     submit = zk.session.submit
     created, again, missing_parent = submit([Create("/a", b"1"), Create("/a", b"2"), Create("/x/y", b"")])
