@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from benchmarks.failover import wait
 from benchmarks.lost_machine.faults import FAULTS, MEASURED, Fault
-from benchmarks.lost_machine.loads import NAMES, SETTINGS, TOPIC_PREFIX, Cost, Load
+from benchmarks.lost_machine.loads import NAMES, Cost, Load
 from benchmarks.lost_machine.machines import LIMIT_S, MACHINES, Machines
 from tests.campaign import isolation
 from tests.campaign.network import Network
@@ -50,12 +50,13 @@ def _wait_for_clients(loads: dict[str, Load]) -> int:
 def _suffer(machines: Machines, fault: Fault, victim: int, loads: dict[str, Load], limit_s: float) -> int | None:
     """Returns when the partitions had new leaders."""
     leaderless, led_ns = {-1, *machines.brokers_of(victim)}, None
+    topics = [each.topic for each in loads.values()]
     with ExitStack() as stack:
         fault.begin(machines, victim, stack)
         end = time.monotonic() + (fault.seconds or limit_s)
         while time.monotonic() < end:
             time.sleep(0.5 if led_ns else 0.1)
-            if led_ns is None and leaderless.isdisjoint(machines.seen_by((victim + 1) % 3, TOPIC_PREFIX)[0]):
+            if led_ns is None and leaderless.isdisjoint(machines.seen_by((victim + 1) % 3, topics)[0]):
                 led_ns = time.monotonic_ns()
             if led_ns and not fault.seconds and all(each.has_gone_on(led_ns + 10**9) for each in loads.values()):
                 break
@@ -66,7 +67,7 @@ def measure(network: Network, fault: Fault, options: argparse.Namespace, stack: 
     directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="odradek-lost-")))
     if options.keep:
         stack.callback(shutil.copytree, directory, options.keep / directory.name, ignore=shutil.ignore_patterns("data"))
-    machines = Machines(network, directory, stack, options.tls)
+    machines = Machines(network, directory, stack, options.tls, options.source)
     for number in MACHINES:
         machines.start_zookeeper(number)
     victim = machines.wait_for_quorum().index("leader" if fault.has_roles else "follower")
@@ -74,13 +75,14 @@ def measure(network: Network, fault: Fault, options: argparse.Namespace, stack: 
     machines.start_brokers(options.target, victim if fault.has_roles else other, options.processes, settings)
     fault.prepare(machines)
     loads = {name: Load(machines, victim, name, "", stack) for name in options.clients}
-    for name in (each for each in options.clients if fault.is_silent and each in SETTINGS):
-        loads[f"{name}, with settings"] = Load(machines, victim, name, SETTINGS[name], stack)
+    for name in (each for each in options.clients if each in fault.clients):
+        loads[f"{name}, with settings"] = Load(machines, victim, name, fault.clients[name], stack)
     _wait_for_clients(loads)
     time.sleep(3)
     began_ns = time.monotonic_ns()
     led_ns = _suffer(machines, fault, victim, loads, options.seconds)
-    wait(lambda: machines.seen_by(other, TOPIC_PREFIX)[1], LIMIT_S, "the return of the machine", 500)
+    topics = [each.topic for each in loads.values()]
+    wait(lambda: machines.seen_by(other, topics)[1], LIMIT_S, "the return of the machine", 500)
     ended_ns = _wait_for_clients(loads)
     now_ns = time.monotonic_ns()
     return Result(
@@ -113,6 +115,7 @@ def main() -> None:
     parser.add_argument("--processes", type=int, default=1, help="Odradek's brokers on each machine")
     parser.add_argument("--tls", action="store_true", help="for clients, brokers and ZooKeeper")
     parser.add_argument("--set", nargs="+", default=(), metavar="KEY=VALUE", help="settings of the brokers")
+    parser.add_argument("--source", type=Path, metavar="DIR", help="run the brokers from another release's source")
     parser.add_argument("--json", type=Path, metavar="FILE", help="also write the results there")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="copy the logs there")
     options = parser.parse_args()

@@ -11,11 +11,13 @@ from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from typing import NamedTuple
 
+from benchmarks.lost_machine.loads import SETTINGS
 from benchmarks.lost_machine.machines import MACHINES, ZOOKEEPER_PORT, Machines
 from odradek.client._topics import create_topic
 
 _PARTITIONS, _TOPICS = 5_000, 25
 _KAFKAS_SESSION = {"zookeeper.session.timeout.ms": "18000"}
+_IMPATIENT = {"librdkafka": "acks=1 request.timeout.ms=8000 socket.timeout.ms=8000"}
 
 
 class Fault(NamedTuple):
@@ -26,8 +28,8 @@ class Fault(NamedTuple):
     """None: until the clients have gone on."""
     has_roles: bool = False
     """Whether that machine has the controller and ZooKeeper's leader."""
-    is_silent: bool = False
-    """Whether the machine closes no connection, so that clients need settings."""
+    clients: Mapping[str, str] = {}
+    """These clients also run with these settings."""
     prepare: Callable[[Machines], None] = lambda machines: None
     settings: Mapping[str, str] = {}
     """Those of the brokers that are not the installation's."""
@@ -69,8 +71,10 @@ def _freeze(machines: Machines, victim: int, stack: ExitStack) -> None:
 
 
 def _freeze_all(machines: Machines, victim: int, stack: ExitStack) -> None:
-    for number in MACHINES:
-        _freeze(machines, number, stack)
+    with ExitStack() as pause:
+        for number in MACHINES:
+            _freeze(machines, number, pause)
+        time.sleep(60)
 
 
 def _run_beside(command: list[str], stack: ExitStack) -> None:
@@ -135,15 +139,18 @@ FAULTS = {
     "cut": Fault("Cut off", _cut),
     "cut-leader": Fault("Cut off, with the leaders", _cut, has_roles=True),
     "killed": Fault("Broker killed", _kill),
-    "lost": Fault("Lost", _lose, is_silent=True),
-    "lost-leader": Fault("Lost, with the leaders", _lose, has_roles=True, is_silent=True),
+    "lost": Fault("Lost", _lose, clients=SETTINGS),
+    "lost-leader": Fault("Lost, with the leaders", _lose, has_roles=True, clients=SETTINGS),
     "thawed": Fault("Frozen for 10 s", _freeze, 10),
-    "paused": Fault("All machines frozen for 60 s", _freeze_all, 60),
+    "paused": Fault("All machines frozen for 60 s", _freeze_all, 1),
     "zookeeper-stalled": Fault("All sessions expired, and syncs take 1 s", _stall_zookeepers, 30),
     # No other broker may count as isolated, or lose its session.
     "busy": Fault("Busy cores", _spin, 20),
     "frozen": Fault("Frozen for 2 s", _freeze, 2),
     "short-cut": Fault("Cut off for 4 s, with sessions of 18 s", _cut, 4, settings=_KAFKAS_SESSION),
+    "long-cut": Fault(
+        "Cut off for 11 s, with sessions of 18 s", _cut, 11, clients=_IMPATIENT, settings=_KAFKAS_SESSION
+    ),
     "flapping": Fault("Cut off five times for 4 s, with sessions of 18 s", _flap, 1, settings=_KAFKAS_SESSION),
     "failover": Fault(f"Controller killed, {_PARTITIONS:,} partitions", _kill, has_roles=True, prepare=_create_many),
     "zookeeper-restart": Fault("ZooKeeper restarted", _restart_zookeepers, 1),

@@ -17,7 +17,6 @@ from odradek.dev.processes import ManagedProcess
 from tests.reference import kafka
 
 NAMES = ("Java", *CLIENTS)
-TOPIC_PREFIX = "load-"
 SETTINGS = {
     "Java": "request.timeout.ms=8000 metadata.max.age.ms=3000",
     "librdkafka": "topic.metadata.refresh.interval.ms=5000",
@@ -43,23 +42,23 @@ class Load:
     """A producer and a consumer with their own topic. The group's coordinator is on the machine that fails."""
 
     def __init__(self, machines: Machines, victim: int, name: str, settings: str, stack: ExitStack) -> None:
-        self._machines, self._topic = machines, f"{TOPIC_PREFIX}{name}-{len(settings)}"
-        create_topic(machines.client, self._topic, PARTITIONS, len(MACHINES))
-        groups = (f"{self._topic}-{number}" for number in count())
+        self._machines, self.topic = machines, f"load-{name}-{len(settings)}"
+        create_topic(machines.client, self.topic, PARTITIONS, len(MACHINES))
+        groups = (f"{self.topic}-{number}" for number in count())
         group = next(each for each in groups if machines.client.coordinator(each).host == machines.hosts[victim])
-        arguments = [machines.bootstrap, self._topic, group, machines.ca, *settings.split()]
+        arguments = [machines.bootstrap, self.topic, group, machines.ca, *settings.split()]
         if name == "Java":
             source = str(Path(__file__).with_name("Load.java"))
             command = kafka.java_command(kafka.libraries(), source, *arguments, heap="128m", tool=True)
         else:
             command = [sys.executable, "-m", "benchmarks.lost_machine.client", name, *arguments]
-        self._process = ManagedProcess(self._topic, command, machines.directory / f"{self._topic}.log")
+        self._process = ManagedProcess(self.topic, command, machines.directory / f"{self.topic}.log")
         stack.callback(self._process.kill)
 
     def _events(self) -> dict[str, dict[int, int]]:
         """By event and value, the time of the first such line."""
         if not self._process.is_running:
-            raise RuntimeError(f"{self._topic} has ended:\n{self._process.log_tail()}")
+            raise RuntimeError(f"{self.topic} has ended:\n{self._process.log_tail()}")
         events: dict[str, dict[int, int]] = defaultdict(dict)
         for line in self._process.log_file.read_text().split("\n")[:-1]:
             if len(words := line.split()) == 3 and words[1].isdecimal():
@@ -79,7 +78,7 @@ class Load:
     def cost(self, began_ns: int, ended_ns: int, now_ns: int) -> Cost:
         """Of the records that were due from a second before the fault until `ended_ns`."""
         events = self._events()
-        stored = Counter(map(int, values_in(self._machines.client, self._topic, follows=False)))
+        stored = Counter(map(int, values_in(self._machines.client, self.topic, follows=False)))
         due = [each for each in events["due"] if began_ns - 10**9 <= each <= ended_ns]
         answered = events["failed"] | events["acked"]
         return Cost(

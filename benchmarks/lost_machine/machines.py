@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import socket
 import ssl
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
@@ -17,11 +17,12 @@ from odradek.dev.zookeeper import java_command
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.client.security import client_security
-from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.campaign.network import Network
 from tests.support.certificates import Authority
 from tests.support.cluster import CLOCK, Kind
 from tests.support.paths import ROOT
+from tests.support.releases import run_from
 
 MACHINES = range(3)
 LIMIT_S = 240
@@ -36,7 +37,10 @@ def _installed(file: str, names: str) -> dict[str, str]:
 class Machines:
     """Everything that it starts ends with `stack`. With TLS, clients, brokers and ZooKeeper all use it."""
 
-    def __init__(self, network: Network, directory: Path, stack: ExitStack, has_tls: bool) -> None:
+    def __init__(
+        self, network: Network, directory: Path, stack: ExitStack, has_tls: bool, source: Path | None = None
+    ) -> None:
+        self._source = source
         self.network, self.directory, self._stack = network, directory, stack
         self.hosts = [network.host(each) for each in MACHINES]
         self.bootstrap = ",".join(f"{host}:9092" for host in self.hosts)
@@ -100,6 +104,8 @@ class Machines:
             broker = self.cluster.brokers[number]
             broker.prefix, broker.environment["ODRADEK_PROCESSES"] = self.network.prefix(number), str(processes)
             broker.settings["listeners"] = f"{'SSL' if self.ca else 'PLAINTEXT'}://{self.hosts[number]}:9092"
+            if self._source is not None:
+                run_from(broker, self._source)
             broker.start()
             wait(partial(self._has_joined, count * processes), LIMIT_S, "a broker", 200)
 
@@ -113,11 +119,11 @@ class Machines:
     def brokers_of(self, number: int) -> set[int]:
         return {each.id for each in self.client.brokers().values() if each.host == self.hosts[number]}
 
-    def seen_by(self, number: int, topic_prefix: str) -> tuple[set[int], bool]:
+    def seen_by(self, number: int, topics: Iterable[str]) -> tuple[set[int], bool]:
         """The leaders of some topics, and whether all their replicas are in sync, as one machine's broker knows it."""
-        metadata = ClusterMetadata.of(self.client.call_broker(number, MetadataRequest(topics=None)))
-        topics = (topic for name, topic in metadata.topics.items() if name.startswith(topic_prefix))
-        found = [each for topic in topics for each in topic.partitions.values()]
+        request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in topics])
+        metadata = ClusterMetadata.of(self.client.call_broker(number, request))
+        found = [each for topic in metadata.topics.values() for each in topic.partitions.values()]
         return {each.leader for each in found}, all(len(each.isr) == len(MACHINES) for each in found)
 
     def logged(self, pattern: str) -> list[int]:

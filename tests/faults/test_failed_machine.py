@@ -20,21 +20,28 @@ FAULT_S = 25
 """Below the clients' request timeouts, so one that waits this long has not been sent on."""
 
 
+def run_inside(module, *arguments):
+    command = [sys.executable, "-m", module, *arguments]
+    inside, mark = isolation.command(command)
+    if inside[0] == sys.executable:
+        unavailable(f"needs network namespaces: {mark}")
+    subprocess.run(command, env=os.environ | python_environment(), check=True)
+
+
 @pytest.fixture
 def suffer(tmp_path):
     def suffer(fault, *options):
-        file, command = tmp_path / "result.json", [sys.executable, "-m", "benchmarks.lost_machine", *CLIENTS]
+        file = tmp_path / "result.json"
         arguments = ["--faults", fault, "--seconds", str(FAULT_S), "--json", file, "--keep", tmp_path, *options]
-        inside, mark = isolation.command([*command, *arguments])
-        if inside[0] == sys.executable:
-            unavailable(f"needs network namespaces: {mark}")
-        subprocess.run([*command, *arguments], env=os.environ | python_environment(), check=True)
+        run_inside("benchmarks.lost_machine", *CLIENTS, *arguments)
         victim, _, isolated, expired, costs = json.loads(file.read_text())[fault]
         return SimpleNamespace(
             isolated=[each == victim for each in isolated],
             expired=[each == victim for each in expired],
             wait_s={name: max(cost[:2]) for name, cost in costs.items()},
             lost_at_s=[each for cost in costs.values() for each in cost[3]],
+            failed=sum(cost[2] for cost in costs.values()),
+            repeated=sum(cost[4] for cost in costs.values()),
         )
 
     return suffer
@@ -71,3 +78,23 @@ def test_a_healthy_broker_keeps_still(suffer, fault):
 def test_two_brokers_go_on_without_zookeeper(suffer):
     result = suffer("zookeeper-down")
     assert (result.isolated, result.expired) == ([], [])
+
+
+@pytest.mark.parametrize("fault", ["short-cut", "long-cut", "flapping"])
+def test_a_cut_within_the_session_repeats_no_record(suffer, fault):
+    result = suffer(fault)
+    assert (result.isolated, result.expired, result.lost_at_s, result.repeated) == ([], [], [], 0)
+
+
+def test_brokers_that_reach_each_other_are_not_isolated_when_all_sessions_expire(suffer):
+    require("strace")
+    result = suffer("zookeeper-stalled")
+    assert (result.isolated, len(result.expired), result.failed) == ([], 3, 0)
+
+
+def test_a_job_that_restarts_during_a_cut_goes_on_at_its_last_commit(tmp_path):
+    run_inside("tests.faults.restart_during_a_cut", tmp_path)
+    result = json.loads((tmp_path / "result.json").read_text())
+    assert result["first offsets"] == {"from its commit": 20, "from its own position": 20}
+    assert result["health"][0] == 2
+    assert f"broker {result['victim']} is isolated" in result["health"][1]

@@ -170,6 +170,8 @@ class Isolation:
             self._signs.note(fetch, replica_id, max_wait_ms)
             if replica_id in self._silent:  # lock-free: the set is replaced as a whole
                 self.review()
+                if replica_id in self._silent:  # this fetch proves nothing, but the next one will
+                    self._around.timer.add(CallTask(1, self._end_waits))
 
     def _note_confirmation(self, sent_ns: int) -> None:
         limit_ns = slow_limit_ms(self._around.session_ms()) * _MS
@@ -185,6 +187,9 @@ class Isolation:
     def _tick(self) -> None:
         self._tick_later()
         self.review()
+        self._end_waits()
+
+    def _end_waits(self) -> None:
         if self._state in _IN_DOUBT:
             self._around.end_waits()
 

@@ -85,6 +85,20 @@ def test_a_thawed_broker_has_time_to_ask(site):
     assert (site.answer(held).codes, site.lines) == (set(), [])
 
 
+def test_a_thawed_broker_needs_no_tick_for_the_sign_of_a_follower_that_has_connected_again(site):
+    site.keep_sessions()
+    site.patch(isolation.Isolation, "_tick_later", lambda _: None)
+    site.pause(500)
+    site.separate(1, "zookeeper")
+    site.cluster.runtime.pause(site.cluster.brokers[1].process)
+    site.pause(3_000)
+    for link in [each for each in site.cluster.net.links if each.server_process.name == "broker-1"]:
+        link.reset()
+    site.pause(100)
+    site.cluster.runtime.resume(site.cluster.brokers[1].process)
+    assert site.write(b"late", wait_ms=200).codes == set()
+
+
 @pytest.mark.parametrize(
     ("patience_ms", "timeout_ms"),
     [(8_000, 8_000), (8_000, 30_000), (30_000, 8_000)],
