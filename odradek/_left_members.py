@@ -11,7 +11,7 @@ from odradek._calls import started
 from odradek.shared import _WorkersCluster
 
 _MAX_LISTED = 5
-_HARM = " It keeps partitions from new members, and delays their rebalance unless it polls."
+_HARM = "It keeps partitions from new members, and delays their rebalance unless it polls."
 _ADVICE = (
     "Close a test's consumers also when it fails, in a fixture or a `finally` block, or give each test its own group."
 )
@@ -20,17 +20,15 @@ Past = Sequence[tuple[int, str | None]]
 
 
 class _Left(NamedTuple):
-    has_company: bool
-    """Whether another member has joined its group during the failed test."""
     joined_ns: int
     text: str
 
 
 def describe(past: Past, began_ns: int) -> str:
-    """For the test that began at this time, which is one of `past`. The likeliest causes come first."""
+    """For the test that began at this time, which is one of `past`. The latest members come first."""
     found: list[_Left] = []
     for ask in started.running():
-        with contextlib.suppress(Exception):  # the failed test's mocks are still in place
+        with contextlib.suppress(Exception):  # the cluster may have failed, and the test's mocks are still in place
             found += _left_in(ask, past, began_ns)
     lines = [each.text for each in sorted(found, reverse=True)[:_MAX_LISTED]]
     more = [f"There are {len(found) - _MAX_LISTED} more."] if found[_MAX_LISTED:] else []
@@ -38,16 +36,15 @@ def describe(past: Past, began_ns: int) -> str:
 
 
 def _left_in(ask: started.Ask, past: Past, began_ns: int) -> Iterator[_Left]:
+    """A member that is alone in its group is in nobody's way, and may be an application that a fixture has started."""
     is_shared = isinstance(getattr(ask, "__self__", None), _WorkersCluster)
     memberships = ask("memberships", since_ns=began_ns)
     joined_groups = {group for group, _, joined_ns in memberships if joined_ns >= began_ns}
     for group, member, joined_ns in memberships:
-        if joined_ns >= began_ns:
+        if joined_ns >= began_ns or group not in joined_groups:
             continue
-        has_company = group in joined_groups
         _, test = past[bisect.bisect(past, joined_ns, key=lambda each: each[0])]
-        if is_shared:  # a member that is alone may belong to a test that another worker is running
-            test = "an earlier test, or one of another worker" if has_company else None
+        if is_shared:
+            test = "an earlier test, or one of another worker"
         if test is not None:
-            text = f"Group {group} still had the member {member}, which joined during {test}."
-            yield _Left(has_company, joined_ns, text + _HARM if has_company else text)
+            yield _Left(joined_ns, f"Group {group} still had the member {member}, which joined during {test}. {_HARM}")

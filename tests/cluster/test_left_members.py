@@ -68,12 +68,35 @@ def test_the_member_and_its_test_are_named(tmp_path, protocol, fixture):
     source = f"{HEAD}{fixture}\nCONFIG = {{'group.protocol': {protocol!r}}}\n{TESTS}"
     found = reports(run_pytest(tmp_path, source, passes=False))
     assert found["test_first"] == []
-    guilty, bystander = found["test_second"]
+    [guilty] = found["test_second"]
     member = (tmp_path / "member").read_text()
     assert guilty.startswith(
         f"Group billing still had the member {member}, which joined during test_it.py::test_first. It"
     )
-    assert re.fullmatch(r"Group other .* bystander-\S+, which joined during test_it.py::test_passing\.", bystander)
+
+
+def test_an_application_that_a_fixture_starts_in_a_thread_is_not_blamed_on_a_test(tmp_path):
+    source = f"""{HEAD}
+import threading
+
+@pytest.fixture(scope="session")
+def application(kafka):
+    is_connecting = threading.Event()
+    thread = threading.Thread(target=lambda: is_connecting.wait() and join(kafka, "service", "application"))
+    thread.start()
+    yield is_connecting
+    thread.join()
+
+def test_innocent(kafka, application):
+    application.set()
+    while not (OPEN and OPEN[0].assignment()):
+        time.sleep(0.05)
+
+def test_unrelated(kafka, application):
+    join(kafka, "other", "own")
+    raise RuntimeError
+"""
+    assert reports(run_pytest(tmp_path, source, passes=False)) == {"test_unrelated": []}
 
 
 def test_workers_that_share_a_cluster_name_only_a_member_in_the_way(tmp_path):
