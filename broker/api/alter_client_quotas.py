@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 
+from odradek.broker._client_errors import client_error_of
 from odradek.broker.quotas.alteration import alter
 from odradek.broker.requests._holds.changes import once_applied
 from odradek.broker.requests.cluster_action import require_cluster
@@ -16,7 +17,7 @@ from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.controller.zk.configs import without_conflict
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ErrorCode, error_of
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
     AlterClientQuotasResponse,
@@ -52,7 +53,7 @@ def _alter(call: Call[AlterClientQuotasRequest], entry: EntryDataRequest, valida
     try:
         without_conflict(lambda: alter(edit, edit, entry.entity, entry.ops, validate_only=validate_only))
     except Exception as error:
-        code, answer.error_message = error_of(error)
+        code, answer.error_message = client_error_of(error)
         answer.error_code = code
         if code is ErrorCode.UNKNOWN_SERVER_ERROR:
             logger.error("altering quotas of %s failed", entry.entity, exc_info=error)

@@ -14,6 +14,7 @@ from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.broker.topics.topic_admin import free
 from odradek.controller.zk import paths
+from odradek.controller.zk.session import SessionExpiredError
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import (
@@ -33,6 +34,13 @@ def _failed(name: str, code: ErrorCode, message: str | None = None) -> CreatePar
     return CreatePartitionsTopicResult(name=name, error_code=code, error_message=message)
 
 
+def _is_being_deleted(call: Call[CreatePartitionsRequest], name: str) -> bool:
+    try:
+        return call.broker.zk.topic_marked_for_deletion(name)
+    except SessionExpiredError:
+        raise ApiError(ErrorCode.NOT_CONTROLLER) from None
+
+
 @api(ApiKey.CREATE_PARTITIONS, versions=(0, 3), error_form=_error_form, needs_brokers=True)
 def handle(call: Call[CreatePartitionsRequest]) -> None:
     require_controller(call)
@@ -48,7 +56,7 @@ def handle(call: Call[CreatePartitionsRequest]) -> None:
             failed[name] = _failed(name, ErrorCode.INVALID_REQUEST, "Duplicate topic in request.")
         elif not broker.authorizer.authorize(call.connection, Operation.ALTER, ResourceType.TOPIC, name):
             failed[name] = _failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-        elif broker.zk.topic_marked_for_deletion(name):
+        elif _is_being_deleted(call, name):
             # Kafka 4 has no such state: there, the topic is gone when DeleteTopics returns.
             code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if broker.has_kafka4() else ErrorCode.INVALID_TOPIC_EXCEPTION
             failed[name] = _failed(name, code, "The topic is queued for deletion.")

@@ -5,10 +5,11 @@ from __future__ import annotations
 import logging
 from typing import Any
 
+from odradek.broker._client_errors import client_error_of
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call, RefusedError
-from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError, error_of
+from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.server.refusal import refusal
 from odradek.network.server.request import Request
 
@@ -31,7 +32,7 @@ def fail_call(call: Call[Any], error: BaseException, handler: ApiHandler | None 
         refuse(call.raw, str(error))
         return
     handler = handler or HANDLERS[call.header.api_key]
-    code, message = error_of(error)
+    code, message = client_error_of(error)
     if code is ErrorCode.UNKNOWN_SERVER_ERROR:
         unforeseen = None if isinstance(error, ApiError) else error
         logger.error("%s v%d from %s failed", handler.name, call.version, call.connection.id, exc_info=unforeseen)

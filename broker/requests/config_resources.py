@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol, TypeVar
 
+from odradek.broker._client_errors import client_error_of
 from odradek.broker.admin.configs import (
     BROKER_RESOURCE,
     CLIENT_METRICS_RESOURCE,
@@ -18,7 +19,7 @@ from odradek.broker.requests._access import require
 from odradek.broker.requests.kafka4 import refuse_disabled
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
-from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
+from odradek.network.protocol.errors import ApiError, ErrorCode
 
 logger = logging.getLogger("broker.requests.config_resources")
 
@@ -60,9 +61,10 @@ def altered(resource: _Resource, make: Callable[..., A], code: ErrorCode, messag
 
 def failure_of(error: Exception, resource: _Resource) -> tuple[ErrorCode, str | None]:
     """What the resource's answer says of `error`. One that nobody has foreseen is logged, for the answer hides it."""
-    if not isinstance(error, ApiError):
+    code, message = client_error_of(error)
+    if code is ErrorCode.UNKNOWN_SERVER_ERROR and not isinstance(error, ApiError):
         logger.error("configs of %r (type %d)", resource.resource_name, resource.resource_type, exc_info=error)
-    return error_of(error)
+    return code, message
 
 
 def require_group_configs(call: Call[Any]) -> None:

@@ -11,6 +11,7 @@ import logging
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
+from odradek.broker._client_errors import client_error_of
 from odradek.broker.security.acl_index import AclIndex
 from odradek.broker.security.acl_store import AclConflictError, AclStore, Change
 from odradek.broker.security.acls import (
@@ -221,5 +222,5 @@ class AclAuthorizer:
             self._store.change(pattern, change)
         except (ZkError, AclConflictError, ValueError) as error:
             logger.error("an ACL could not be changed: %s", error)
-            return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
+            return ApiError(*client_error_of(error))
         return None

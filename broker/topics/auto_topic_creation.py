@@ -11,11 +11,12 @@ import threading
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
+from odradek.broker._client_errors import client_error_of
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.topics._internal_settings import creation_settings
 from odradek.broker.topics.topic_admin import Charge, TopicAdmin, free
 from odradek.controller.topic_names import topic_name_fault
-from odradek.network.protocol.errors import ErrorCode, error_of
+from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.news import News
 
@@ -87,7 +88,7 @@ class AutoTopicCreation:
         try:
             self._admin.create_topic(name, partitions, factor, configs, charge=charge)
         except Exception as error:
-            code, message = error_of(error)
+            code, message = client_error_of(error, if_expired=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             if code is ErrorCode.TOPIC_ALREADY_EXISTS:
                 creation.is_under_way = self._admin.is_to_stay(name)
                 return ErrorCode.LEADER_NOT_AVAILABLE

@@ -11,13 +11,14 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek.broker._client_errors import client_error_of
 from odradek.broker.config._tiering import refuse_internal
 from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
 from odradek.broker.topics.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics, HasError
 from odradek.controller.zk.session import ZkError
-from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsTopic, CreatePartitionsTopicResult
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicResult
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -89,6 +90,15 @@ class _CreationRetries:
         except ZkError as error:
             logger.info("cannot check whether topic %s is being deleted: %s", result.name, error)
             return False
+
+
+def _failure(error: Exception, action: str) -> tuple[ErrorCode, str | None]:
+    """The code and the text for the response. An error that nobody has foreseen is logged."""
+    # The controller's term ends with its session, and clients can take REQUEST_TIMED_OUT here for success.
+    code, message = client_error_of(error, if_expired=ErrorCode.NOT_CONTROLLER)
+    if code is ErrorCode.UNKNOWN_SERVER_ERROR:
+        logger.error("%s failed", action, exc_info=error)
+    return code, message
 
 
 def free(count: int) -> None:
@@ -192,9 +202,7 @@ class TopicAdmin:
                 charge=charge,
             )
         except Exception as error:
-            code, message = error_of(error)
-            if code is ErrorCode.UNKNOWN_SERVER_ERROR:
-                logger.error("creating topic %s failed", name, exc_info=error)
+            code, message = _failure(error, f"creating topic {name}")
             return CreatableTopicResult(name=name, error_code=code, error_message=message, configs=[])
         return CreatableTopicResult(
             name=name,
@@ -291,10 +299,7 @@ class TopicAdmin:
                     topic.name, topic.count, brokers, assignments, validate_only=validate_only
                 )
             except Exception as error:
-                code, result.error_message = error_of(error)
-                result.error_code = code
-                if code is ErrorCode.UNKNOWN_SERVER_ERROR:
-                    logger.error("adding partitions to %s failed", topic.name, exc_info=error)
+                result.error_code, result.error_message = _failure(error, f"adding partitions to {topic.name}")
             else:
                 counts[topic.name] = topic.count
         self._respond_with_leaders(results, {} if validate_only else counts, timeout_ms, partial(respond, results))
@@ -323,8 +328,5 @@ class TopicAdmin:
             charge(len(self._metadata_cache.snapshot.topics.get(name, ())))
             self._zk_admin.delete_topic(name)
         except Exception as error:
-            code, _ = error_of(error)
-            if code is ErrorCode.UNKNOWN_SERVER_ERROR:
-                logger.error("deleting topic %s failed", name, exc_info=error)
-            return code
+            return _failure(error, f"deleting topic {name}")[0]
         return ErrorCode.NONE

@@ -54,9 +54,9 @@ ORDERS = {
     """,
     "broker": """
         _lock_order linear_regex internal_topic_names gauge_family metrics registration _departure stopping stop_signals
-        _succession watchdog config _broker_ids logging cluster security quotas replication _tiering coordinator
-        fetching share groups transactions topics http telemetry admin requests api turns server_settings server_gauges
-        descriptor_budget start_failures _exit_codes _command_line assembly console server server_process
+        _succession _client_errors watchdog config _broker_ids logging cluster security quotas replication _tiering
+        coordinator fetching share groups transactions topics http telemetry admin requests api turns server_settings
+        server_gauges descriptor_budget start_failures _exit_codes _command_line assembly console server server_process
     """,
     "broker.replication": """
         results metrics purgatories isr _replica partition_environment partition _availability partitions _throttling

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Mapping
 from typing import Protocol
 
+from odradek.broker._client_errors import client_error_of
 from odradek.broker.groups.offsets.commits import Offsets, Results
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.offsets.service import FetchedOffset
@@ -37,9 +38,10 @@ def commit_to_zookeeper(zk: ConsumerOffsets, group_id: str, offsets: Offsets, me
             try:
                 zk.set_consumer_offset(group_id, partition, value.offset)
                 results[partition] = ErrorCode.NONE
-            except Exception:
-                logger.exception("the offset of %s of group %s was not stored in ZooKeeper", partition, group_id)
-                results[partition] = ErrorCode.UNKNOWN_SERVER_ERROR
+            except Exception as error:
+                results[partition], _ = client_error_of(error)
+                if results[partition] is ErrorCode.UNKNOWN_SERVER_ERROR:
+                    logger.exception("the offset of %s of group %s was not stored in ZooKeeper", partition, group_id)
     return results
 
 
