@@ -11,6 +11,7 @@ with theirs, so that no broker gets a head start.
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import astuple, dataclass, field, replace
@@ -110,6 +111,7 @@ class Succession:
         # Both are lock-free: each is set once, before the writer is woken.
         self._has_failed = False
         self._is_closed = False
+        self.max_hold_back_ms = math.inf
         self.life: Life | None = None
         """It is lock-free, because it is replaced as a whole."""
 
@@ -191,7 +193,7 @@ class Succession:
         crash, now_ms = self._last_crash, self._clock.monotonic_ms()
         if crash is None or not crash.is_repeated:
             return
-        until_ms = min(crash.noticed_ms, now_ms) + session.timeout_ms
+        until_ms = min(crash.noticed_ms, now_ms) + min(session.timeout_ms, self.max_hold_back_ms)
         if (wait_s := (until_ms - now_ms) / 1000) > 0:
             logger.warning("this broker has crashed twice within a minute; waiting %.0f s before it registers", wait_s)
         while self._clock.monotonic_ms() < until_ms:

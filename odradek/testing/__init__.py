@@ -46,7 +46,12 @@ _INSTEAD = {
     "get_docker_client": "use cluster to kill, pause or restart the broker",
     "wait": "use status or cluster.running() to see whether the broker has exited",
 }
-_HOST_ONLY = "other containers cannot reach the broker, which listens on 127.0.0.1; use Odradek's container image"
+_HOST_ONLY = (
+    "other containers cannot reach the broker, which listens on 127.0.0.1; use odradek.Cluster(containers=True) "
+    "or Odradek's container image"
+)
+_AS_IN_KAFKA = {"zookeeper.session.timeout.ms": "18000"}
+"""Suites pause a container for as long as Kafka survives. No other broker waits for this one's session to end."""
 _DOCKER_NETWORK_OPTIONS = {"network", "network_mode", "networking_config"}
 
 
@@ -60,6 +65,9 @@ kafka_config = _KafkaConfig()
 
 
 class _ContainerCluster(Cluster):
+    def __init__(self, config: dict[str, str], port: int, security: str) -> None:
+        super().__init__(config=_AS_IN_KAFKA | config, port=port, security=security)
+
     def serve_registry_on(self, port: int) -> None:
         self._arguments.append(f"--registry-port={port}")
 

@@ -71,7 +71,7 @@ def test_harmless_calls_change_nothing(cluster):
 @pytest.mark.parametrize(
     ("use", "said"),
     [
-        (lambda: KafkaContainer().with_network(object()), "container image"),
+        (lambda: KafkaContainer().with_network(object()), "Cluster(containers=True)"),
         (lambda: KafkaContainer(network=object()), "container image"),
         (lambda: KafkaContainer().with_kwargs(network_mode="host"), "container image"),
         (lambda: KafkaContainer().with_volume_mapping("/tmp/d", "/var/lib/kafka/data").start(), "data_dir"),

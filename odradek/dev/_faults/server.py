@@ -35,6 +35,8 @@ if TYPE_CHECKING:
     from odradek.broker.console.room import Reader
 
 _CONFIGS_MS = 5_000
+_MAX_HOLD_BACK_MS = 6_000
+"""Tests kill a broker again and again, and a long session must not slow their restarts."""
 _OF_MEMBERS: Final = frozenset(
     {
         ApiKey.JOIN_GROUP,
@@ -52,6 +54,7 @@ class DevServer(BrokerServer):
 
     def __init__(self, directory: Path, control: int, config: KafkaConfig, must_stop: Callable[[], bool]) -> None:
         super().__init__(config, must_stop=must_stop, make_socket_server=self._with_gate)
+        self._succession.max_hold_back_ms = _MAX_HOLD_BACK_MS
         self._rules = RuleFile(directory)
         self._control = socket.socket(fileno=control)
         self._control.set_inheritable(False)
