@@ -6,6 +6,7 @@ import tempfile
 import time
 import uuid
 from collections import Counter
+from concurrent.futures import Future
 from contextlib import ExitStack, closing
 from datetime import timedelta
 from pathlib import Path
@@ -26,13 +27,17 @@ def say(text: str) -> None:
     print(f"{time.monotonic() - STARTED:3.0f} s  {text}", flush=True)
 
 
-def read(topics: Topics, topic: str, count: int) -> list[bytes]:
+def read(topics: Topics, topic: str, count: int, serving: Future[None] | None = None) -> list[bytes]:
     """The committed values of a topic. Waits up to two minutes for `count` of them, and a second for any surplus."""
     with closing(Consumer({**topics.client_config, "group.id": "reader", "enable.auto.commit": False})) as consumer:
         consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
         values: list[bytes] = []
         deadline = time.monotonic() + 120
-        while (message := consumer.poll(1)) is not None or (len(values) < count and time.monotonic() < deadline):
+        while (message := consumer.poll(1)) is not None or len(values) < count:
+            if serving is not None and serving.done():
+                serving.result()  # This raises the service's error.
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"{topic} has {len(values)} of {count} records")
             if message is not None and message.error() is None:
                 values.append(message.value() or b"")
         return values
@@ -58,11 +63,11 @@ def compare(**columns: list[Row]) -> None:
 
 def run(topics: Topics, directory: Path, cluster: Cluster | None) -> None:
     values, half = [order.to_json() for order in SAMPLES], len(SAMPLES) // 2
-    with service.running(topics), revenue.session() as spark:
+    with service.running(topics) as serving, revenue.session() as spark:
         queries = revenue.start(spark, topics, directory)
         say("The service and the Spark job are running.")
         send(topics, values[:half] + BAD)
-        read(topics, topics.accepted, half)
+        read(topics, topics.accepted, half, serving)
         for query in queries:
             query.processAllAvailable()
         say(f"Sent {half} orders and {len(BAD)} bad ones, and Spark has caught up.")
@@ -72,12 +77,14 @@ def run(topics: Topics, directory: Path, cluster: Cluster | None) -> None:
             say(f"Killed broker {leader}, the leader of {topics.placed}-0.")
         send(topics, values[half:])
         say(f"Sent {len(values) - half} more orders.")
-        accepted, rejected = read(topics, topics.accepted, len(values)), read(topics, topics.dead_letters, len(BAD))
+        accepted = read(topics, topics.accepted, len(values), serving)
+        rejected = read(topics, topics.dead_letters, len(BAD), serving)
         say(f"The service has accepted {len(accepted)} orders, and written {len(rejected)} dead letters.")
         if sorted(rejected) != sorted(BAD):
             raise SystemExit("The dead letters differ from the bad orders.")
 
         send(topics, [FINAL.to_json()])
+        read(topics, topics.accepted, len(values) + 1, serving)
         for query in queries:
             revenue.wait_for_windows(query, SAMPLES[-1].at + timedelta(minutes=1))
             query.stop()

@@ -25,7 +25,12 @@ def send(topics: Topics, values: Iterable[bytes]) -> None:
     producer = Producer({**topics.client_config, "enable.idempotence": True, "sticky.partitioning.linger.ms": 0})
     reports: list[KafkaError | None] = []
     for value in values:
-        producer.produce(topics.placed, value, on_delivery=lambda error, _: reports.append(error))
+        while True:
+            try:
+                producer.produce(topics.placed, value, on_delivery=lambda error, _: reports.append(error))
+                break
+            except BufferError:  # The queue is full until `poll` has served some reports.
+                producer.poll(1)
     producer.flush()  # This also returns if deliveries have failed. Only the reports tell.
     if errors := [error for error in reports if error is not None]:
         raise KafkaException(errors[0])

@@ -2,6 +2,9 @@
 
 import os
 import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
 
@@ -14,22 +17,29 @@ from orders.java import require_java
 from orders.topics import Topics
 
 
-def session() -> SparkSession:
-    """A small Spark on this machine, which only this machine can reach."""
+@contextmanager
+def session() -> Iterator[SparkSession]:
+    """A small Spark that only this machine can reach. The end of the `with` block stops it and its queries."""
     require_java()
     os.environ.setdefault("SPARK_LOCAL_IP", "127.0.0.1")
-    spark = (
+    builder = (
         SparkSession.builder.master("local[2]")
         .config("spark.driver.extraJavaOptions", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC")  # For a quick start.
         .config("spark.sql.shuffle.partitions", "1")  # The default of 200 suits a large cluster.
         .config("spark.sql.session.timeZone", "UTC")
         .config("spark.ui.enabled", "false")
         .config("spark.ui.showConsoleProgress", "false")
-        .getOrCreate()
     )
-    spark.sparkContext.setLogLevel("ERROR")
-    register(spark)
-    return spark
+    with ThreadPoolExecutor() as pool:  # Ctrl-C waits for this thread, because a half-started JVM would stay behind.
+        spark = pool.submit(builder.getOrCreate).result()
+    with spark:
+        spark.sparkContext.setLogLevel("ERROR")
+        register(spark)
+        try:
+            yield spark
+        finally:
+            for query in spark.streams.active:  # Otherwise their readers would keep waiting for the brokers.
+                query.stop()
 
 
 def revenue(spark: SparkSession, topics: Topics) -> DataFrame:
@@ -84,6 +94,6 @@ def wait_for_windows(query: StreamingQuery, until: datetime, timeout: float = 30
 
 if __name__ == "__main__":
     topics = Topics.from_command_line(__doc__)
-    spark = session()
-    start(spark, topics, Path("data"))
-    spark.streams.awaitAnyTermination()
+    with session() as spark:
+        start(spark, topics, Path("data"))
+        spark.streams.awaitAnyTermination()

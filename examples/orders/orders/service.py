@@ -2,7 +2,7 @@
 
 import logging
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from threading import Event
 
@@ -18,7 +18,10 @@ def route(message: Message, producer: Producer, topics: Topics) -> None:
     try:
         order = Order.from_json(message.value() or b"")
     except ValueError as error:
-        producer.produce(topics.dead_letters, message.value(), message.key(), headers={"reason": str(error)[:200]})
+        # A record can be too large to copy, so its dead letter is cut short, and says where the original is.
+        value, key = message.value(), message.key()
+        headers = {"reason": str(error)[:200], "origin": f"{message.partition()}:{message.offset()}"}
+        producer.produce(topics.dead_letters, value and value[:900_000], key and key[:10_000], headers={**headers})
     else:
         producer.produce(topics.accepted, order.to_json(), order.id.encode(errors="replace"))
 
@@ -46,7 +49,9 @@ def process(batch: list[Message], consumer: Consumer, producer: Producer, topics
 
 def serve(topics: Topics, stop: Event, instance: int = 0) -> None:
     """Run until `stop` is set. Instances that run side by side need different numbers."""
-    producer = Producer({**topics.client_config, "transactional.id": f"{topics.group}-{instance}"})
+    # Until one of its connections closes, librdkafka can keep waiting for a group's coordinator that has died.
+    transactions = {"transactional.id": f"{topics.group}-{instance}", "connections.max.idle.ms": "10000"}
+    producer = Producer({**topics.client_config, **transactions})
     producer.init_transactions()
     settings = {"group.id": topics.group, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
     batch: list[Message] = []
@@ -67,13 +72,13 @@ def serve(topics: Topics, stop: Event, instance: int = 0) -> None:
 
 
 @contextmanager
-def running(topics: Topics) -> Iterator[None]:
-    """Serve in a thread during a `with` block, whose end raises the service's error, if any."""
+def running(topics: Topics) -> Iterator[Future[None]]:
+    """Serve in a thread during a `with` block. The future has the service's error, which the block's end raises."""
     stop = Event()
     with ThreadPoolExecutor() as pool:
         service = pool.submit(serve, topics, stop)
         try:
-            yield
+            yield service
         finally:
             stop.set()
             service.result()
