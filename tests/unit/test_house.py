@@ -54,9 +54,9 @@ ORDERS = {
     """,
     "broker": """
         _lock_order linear_regex internal_topic_names gauge_family metrics registration _departure stopping stop_signals
-        _succession watchdog config _broker_ids logging cluster security quotas replication _tiering coordinator
-        fetching share groups transactions topics http telemetry admin requests api turns server_settings server_gauges
-        descriptor_budget start_failures _exit_codes _command_line assembly console server server_process
+        _succession _client_errors watchdog config _broker_ids logging cluster security quotas replication _tiering
+        coordinator fetching share groups transactions topics http telemetry admin requests api turns server_settings
+        server_gauges descriptor_budget start_failures _exit_codes _command_line assembly console server server_process
     """,
     "broker.replication": """
         results metrics purgatories isr _replica partition_environment partition _availability partitions _throttling
@@ -132,8 +132,7 @@ THREADS = {
 CHANCE = {
     "timer/chance.py": 1,
     # In a user's process: names of topics, the token of a control connection.
-    "odradek/pytest_plugin.py": 1,
-    "odradek/supervisor.py": 2,
+    "odradek/dev/_unmocked.py": 1,
     "odradek/cli/_services/dev.py": 1,
     "spark_jobs/_writing/unfinished.py": 1,  # the token of a write
     # What nobody may foresee, whatever is handed in.
