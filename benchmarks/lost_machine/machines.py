@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import socket
 import ssl
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
@@ -17,15 +17,16 @@ from odradek.dev.zookeeper import java_command
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.client.security import client_security
-from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.campaign.network import Network
 from tests.support.certificates import Authority
 from tests.support.cluster import CLOCK, Kind
 from tests.support.paths import ROOT
+from tests.support.releases import run_from
 
 MACHINES = range(3)
 LIMIT_S = 240
-_ZOOKEEPER_PORT = 2181
+ZOOKEEPER_PORT = 2181
 _INSTALLATION = ROOT / "docs/operations/installation"
 
 
@@ -36,7 +37,10 @@ def _installed(file: str, names: str) -> dict[str, str]:
 class Machines:
     """Everything that it starts ends with `stack`. With TLS, clients, brokers and ZooKeeper all use it."""
 
-    def __init__(self, network: Network, directory: Path, stack: ExitStack, has_tls: bool) -> None:
+    def __init__(
+        self, network: Network, directory: Path, stack: ExitStack, has_tls: bool, source: Path | None = None
+    ) -> None:
+        self._source = source
         self.network, self.directory, self._stack = network, directory, stack
         self.hosts = [network.host(each) for each in MACHINES]
         self.bootstrap = ",".join(f"{host}:9092" for host in self.hosts)
@@ -50,7 +54,7 @@ class Machines:
 
     def start_zookeeper(self, number: int) -> None:
         home = self.directory / f"zookeeper-{number}"
-        command = java_command(home, _ZOOKEEPER_PORT, self.hosts[number])
+        command = java_command(home, ZOOKEEPER_PORT, self.hosts[number])
         (home / "data").mkdir(exist_ok=True)
         (home / "data" / "myid").write_text(str(number + 1))
         settings = {"dataDir": str(home / "data"), "admin.enableServer": "false"}
@@ -61,7 +65,7 @@ class Machines:
             for prefix in ("ssl", "ssl.quorum"):
                 settings |= {f"{prefix}.keyStore.location": self._key, f"{prefix}.trustStore.location": self.ca}
         port = "secureClientPort" if self.ca else "clientPort"
-        settings |= {port: str(_ZOOKEEPER_PORT), f"{port}Address": self.hosts[number]}
+        settings |= {port: str(ZOOKEEPER_PORT), f"{port}Address": self.hosts[number]}
         Path(command[-1]).write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
         process = ManagedProcess(home.name, [*self.network.prefix(number), *command], home / "log")
         self._stack.callback(process.kill)
@@ -70,7 +74,7 @@ class Machines:
     def role(self, number: int) -> str:
         """That of its ZooKeeper server; empty while it has none."""
         with suppress(OSError), ExitStack() as stack:
-            connection = stack.enter_context(socket.create_connection((self.hosts[number], _ZOOKEEPER_PORT), 2))
+            connection = stack.enter_context(socket.create_connection((self.hosts[number], ZOOKEEPER_PORT), 2))
             if self.ca:
                 context = ssl.create_default_context(cafile=self.ca)
                 context.load_cert_chain(self._key)
@@ -84,7 +88,7 @@ class Machines:
         return list(map(self.role, MACHINES))
 
     def start_brokers(self, target: Kind, controller: int, processes: int, own: Mapping[str, str]) -> None:
-        connect = ",".join(f"{host}:{_ZOOKEEPER_PORT}" for host in self.hosts)
+        connect = ",".join(f"{host}:{ZOOKEEPER_PORT}" for host in self.hosts)
         settings = _installed("server.properties", r"zookeeper\.\w+\.timeout\.ms|min\.insync\.replicas|offsets\.[\w.]+")
         if self.ca:
             settings |= _installed(
@@ -100,6 +104,8 @@ class Machines:
             broker = self.cluster.brokers[number]
             broker.prefix, broker.environment["ODRADEK_PROCESSES"] = self.network.prefix(number), str(processes)
             broker.settings["listeners"] = f"{'SSL' if self.ca else 'PLAINTEXT'}://{self.hosts[number]}:9092"
+            if self._source is not None:
+                run_from(broker, self._source)
             broker.start()
             wait(partial(self._has_joined, count * processes), LIMIT_S, "a broker", 200)
 
@@ -113,11 +119,11 @@ class Machines:
     def brokers_of(self, number: int) -> set[int]:
         return {each.id for each in self.client.brokers().values() if each.host == self.hosts[number]}
 
-    def seen_by(self, number: int, topic_prefix: str) -> tuple[set[int], bool]:
+    def seen_by(self, number: int, topics: Iterable[str]) -> tuple[set[int], bool]:
         """The leaders of some topics, and whether all their replicas are in sync, as one machine's broker knows it."""
-        metadata = ClusterMetadata.of(self.client.call_broker(number, MetadataRequest(topics=None)))
-        topics = (topic for name, topic in metadata.topics.items() if name.startswith(topic_prefix))
-        found = [each for topic in topics for each in topic.partitions.values()]
+        request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in topics])
+        metadata = ClusterMetadata.of(self.client.call_broker(number, request))
+        found = [each for topic in metadata.topics.values() for each in topic.partitions.values()]
         return {each.leader for each in found}, all(len(each.isr) == len(MACHINES) for each in found)
 
     def logged(self, pattern: str) -> list[int]:
