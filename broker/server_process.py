@@ -35,8 +35,9 @@ logger = logging.getLogger("broker.server_process")
 
 _GC_THRESHOLDS = (20_000, 4, 200)
 """Requests make few cycles. A collection of the middle generation walks at most 120,000 objects, in about 20 ms."""
-_SWITCH_INTERVAL_S = 0.0002
-"""Beside a busy thread, the event loop waits this long for the GIL after each system call. Python's default is 5 ms."""
+_SWITCH_INTERVAL_S = 0.001 if IS_WINDOWS else 0.0002
+"""Beside a busy thread, the event loop waits this long for the GIL after each system call. Python's default is 5 ms.
+Windows waits in whole milliseconds, so with less a thread would spin."""
 
 
 def _spare_the_collector() -> None:

@@ -1,6 +1,9 @@
 """Which durations mean "never"."""
 
-_LONGEST_MS = 100 * 365 * 86_400_000
+from threading import TIMEOUT_MAX
+
+_LONGEST_MS = min(100 * 365 * 86_400_000, int(TIMEOUT_MAX) * 1000)
+"""On Windows a lock waits for 49 days at most."""
 
 
 def is_never(duration_ms: float) -> bool:

@@ -15,6 +15,8 @@ from odradek._platform.files import HeldError, waiting_at_most
 from odradek.log._directory.log_dir import Lane
 from odradek.log._disk import watched
 from odradek.log.errors import StorageError
+from odradek.log.files.checkpoint import replace_file
+from odradek.log.files.names import _DELETION_MARKER
 from odradek.log.partition.local_log import _HELD_RETRY_MS, LogEnvironment
 
 if TYPE_CHECKING:
@@ -46,13 +48,15 @@ class DeletionQueue:
     def retire(self, log: PartitionLog, name: str) -> None:
         """Close a log, give its directory the name of a deleted one, and `add` it. Raises `StorageError`.
 
-        If a holder refuses the rename, it is done in the background, or by `free_name`.
+        If a holder refuses the rename, it is done in the background, by `free_name`, or at the next start.
         """
         try:
             with waiting_at_most(_PATIENCE_MS):
                 log.rename_dir(name)
         except HeldError as error:
             logger.warning("%s: %s; it will be deleted once its files are closed", log.topic_partition, error)
+            with log.io(f"marking {log.directory} as deleted"):
+                replace_file(os.path.join(log.directory, _DELETION_MARKER), b"")
             with self._lock:
                 self._held[log] = name
             self._later(self._retry_rename, log)

@@ -11,18 +11,21 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
 from typing import NamedTuple
 
+from odradek._platform import IS_WINDOWS
 from odradek._platform.files import os
 from odradek.log.errors import CorruptRecordError, InconsistentMetadataError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords, parse_batch
 from odradek.log.files.handles import file_names
 from odradek.log.files.names import (
+    _DELETION_MARKER,
     LOG_SUFFIX,
     DirectoryKind,
     current_dir_name,
     is_spare,
     offset_file,
     parse_dir_name,
+    renamed_dir_name,
     segment_bases,
     spare_dir_name,
 )
@@ -59,6 +62,7 @@ class StrayReview:
         self._find_assignment = find_assignment
         self._chance = chance
         self._current: dict[TopicPartition, list[str]] = defaultdict(list)
+        self._deleted: list[tuple[str, str]] = []
         self._futures: list[tuple[TopicPartition, str]] = []
         self._strays: dict[Assignment, list[tuple[str, _Batch]]] = defaultdict(list)
 
@@ -67,7 +71,9 @@ class StrayReview:
         for path in directories:
             name = os.path.basename(path)
             tp, kind = parse_dir_name(name)
-            if kind is DirectoryKind.CURRENT:
+            if IS_WINDOWS and kind is not DirectoryKind.DELETE and os.path.exists(os.path.join(path, _DELETION_MARKER)):
+                self._deleted.append((path, renamed_dir_name(tp, DirectoryKind.DELETE, self._chance)))
+            elif kind is DirectoryKind.CURRENT:
                 self._current[tp].append(path)
             elif kind is DirectoryKind.FUTURE and _first_batch(path) is not None:
                 self._futures.append((tp, path))
@@ -78,7 +84,7 @@ class StrayReview:
 
     def plan(self, *, all_dirs_online: bool) -> list[tuple[str, str]]:
         """(directory, new name) of each rename. Raises `LogDirLayoutError` if the operator has to choose, `OSError`."""
-        renames: list[tuple[str, str]] = []
+        renames = list(self._deleted)
         conflicts: list[str] = []
         for (tp, replicas), strays in self._strays.items():
             current = self._current[tp]
@@ -110,7 +116,8 @@ def apply_rename(directory: str, name: str) -> None:
     parent = os.path.dirname(directory)
     os.rename(directory, os.path.join(parent, name))
     fsync_directory(parent)
-    logger.warning("renamed %s to %s to preserve the partition's records", directory, name)
+    if not name.endswith(DirectoryKind.DELETE):
+        logger.warning("renamed %s to %s to preserve the partition's records", directory, name)
 
 
 def _obstacle(strays: list[str], current: list[str], replicas: int) -> str | None:

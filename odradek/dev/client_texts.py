@@ -19,9 +19,14 @@ def client_texts(security: DevSecurity, bootstrap: str) -> str:
             f"`odradek` commands run as {ADMIN}; the settings below are for {name}",
         ]
     lines += ["", f"confluent-kafka ({files.librdkafka.name}):"]
-    lines += [f'    "{key}": "{value}",' for key, value in access.librdkafka().items()]
+    lines += [f'    "{key}": "{_escaped(value)}",' for key, value in access.librdkafka().items()]
     lines += ["", f"Java clients, Kafka's tools ({files.java.name}):"]
-    lines += [f"    {key}={value}" for key, value in access.java().items()]
+    lines += [f"    {key}={_escaped(value)}" for key, value in access.java().items()]
     lines += ["", f'Spark, format("kafka") ({files.spark.name}):']
     lines += [f"    .option({key!r}, {value!r})" for key, value in access.spark().items()]
     return "\n".join(lines) + "\n"
+
+
+def _escaped(value: str) -> str:
+    """A path on Windows has backslashes, which Python and properties files would take for escapes."""
+    return value.replace("\\", "\\\\")

@@ -126,7 +126,7 @@ def _by_protoc(schema: Schema, sources: dict[str, str], compiled: Iterable[Any])
             if not place.is_relative_to(root):
                 raise UnsupportedSchemaError(f"schema {schema.id} refers to {name}, which is outside its folder")
             place.parent.mkdir(parents=True, exist_ok=True)
-            place.write_text(text)
+            place.write_text(text, encoding="utf-8")
         given, target = root.with_name("given.bin"), root.with_name("set.bin")
         given.write_bytes(descriptor_pb2.FileDescriptorSet(file=compiled).SerializeToString())
         known = Path(protoc.__file__).parent / "_proto"

@@ -15,7 +15,8 @@ MESSAGE = "Windows before version 10 is not supported; use WSL or the container 
 
 def windows(major):
     return (
-        "import pathlib, sys, types; sys.platform = 'win32'; sys.modules.update(fcntl=None, resource=None, termios=None)\n"
+        "import pathlib, sys, types; sys.platform = 'win32'\n"
+        "sys.modules.update(fcntl=None, resource=None, termios=None)\n"
         f"sys.getwindowsversion = lambda: types.SimpleNamespace(major={major})\n"
     )
 
