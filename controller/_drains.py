@@ -26,6 +26,7 @@ from operator import attrgetter
 from typing import Any, ClassVar, Final, NamedTuple
 
 from odradek.controller import outgoing_requests
+from odradek.controller._outbox import Outbox
 from odradek.controller._reply import Reply
 from odradek.controller.broker_channels import BrokerChannels
 from odradek.controller.config import ControllerConfig
@@ -130,11 +131,13 @@ class Drains:
         config: ControllerConfig,
         context: ControllerContext,
         channels: BrokerChannels,
+        outbox: Outbox,
         enqueue: Callable[[str, ControllerState, Callable[[], None]], None],
     ) -> None:
         self._config = config
         self._context = context
         self._channels = channels
+        self._outbox = outbox
         self._put = enqueue
         self._plans: list[_Progress] = []
         self._numbers = count(1)
@@ -171,10 +174,25 @@ class Drains:
                 waited_ms = self._context.ballots.timing.now_ms() - run.ordered_ms
                 self._settle(run, broker, {_partition(each): _outcome(each, waited_ms) for each in drained.changes})
 
-    def without_draining(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
-        """A stopping leader counts as offline, but its plan replaces it for as long as it is alive."""
-        planned = {each for run in self._plans if not run.plan.can_wait for each in (*run.asked, *run.overtaken)}
-        return [each for each in partitions if not (each in planned and self._can_drain(each))]
+    @property
+    def plans(self) -> list[Plan]:
+        """Those that wait for a broker."""
+        return [run.plan for run in self._plans]
+
+    def await_brokers(self, plan: Plan, silent: set[int], reply: Reply[Any]) -> None:
+        """Sends `reply` once these brokers have applied all that they were sent so far, or after `LIMIT_MS`.
+
+        Each that has done so is removed from `silent`.
+        """
+        self._plans.append(run := _Progress(plan, reply))
+
+        def note(broker: int) -> None:
+            silent.discard(broker)
+            if not silent:
+                self._end(run)
+
+        self._later(run, "PortionEnded", partial(self._end, run), LIMIT_MS)
+        self._outbox.ask(sorted(silent), lambda it, _: self._enqueue(run, f"PortionApplied({it})", partial(note, it)))
 
     def abandon_all(self) -> None:
         plans, self._plans = self._plans, []

@@ -1,15 +1,22 @@
-"""A broker that wants to stop hands its partitions over: first those whose leader can drain, and then the rest."""
+"""A broker that wants to stop hands over the partitions that it leads, and leaves the ISRs of the others.
+
+It is told to stop fetching a partition only once it has left that ISR, or writes with acks=all would wait for it.
+"""
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Collection, Iterable, Mapping
+from typing import Any
 
-from odradek.controller._drains import Elections, Plan, States
+from odradek.controller._drains import Elections, States
+from odradek.controller._reply import Reply
+from odradek.controller._series import Series
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.zk.access import ControllerMovedError
+from odradek.controller.zk.payloads import PartitionState
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
@@ -18,19 +25,35 @@ logger = logging.getLogger("controller.broker_changes")
 UNKNOWN_BROKER_EPOCH = -1
 
 
-class Shutdown(Plan):
+class Shutdown(Series):
     """One ControlledShutdown request. See `BrokerChanges.controlled_shutdown` for its arguments and errors."""
 
     state = ControllerState.CONTROLLED_SHUTDOWN
 
     def __init__(self, core: ControllerCore, broker: int, broker_epoch: int, together: Mapping[int, int]) -> None:
-        self._core = core
+        super().__init__(core)
         self._broker, self._broker_epoch, self._together = broker, broker_epoch, together
+        self.registration = broker, broker_epoch
         self._drained: Collection[TopicPartition] = ()
+        self._elected: set[TopicPartition] = set()
+
+    def start(self, reply: Reply[Any]) -> bool:
+        """A repeated request joins the stop that runs."""
+        self._note_stopping()
+        for other in self._core.drains.plans:
+            if isinstance(other, Shutdown) and other.registration == self.registration:
+                other.join(reply)
+                return True
+        return super().start(reply)
+
+    def wanted(self) -> list[TopicPartition]:
+        self._note_stopping()
+        logger.info("Shutting down broker %d", self._broker)
+        return self._replicated(sorted(self._core.context.by_broker.get(self._broker, ())))
 
     def partitions(self) -> list[TopicPartition]:
         self._note_stopping()
-        return self._still_led(self._replicated())
+        return self._still_led(self.portion)
 
     def rule(self, states: States) -> Elections:
         return self._core.partitions.controlled_shutdown_rule()(
@@ -38,30 +61,30 @@ class Shutdown(Plan):
         )
 
     def begin(self, draining: Collection[TopicPartition]) -> None:
-        self._drained = draining
+        self._drained, self._elected = draining, set()
 
     def hand_over(self, partitions: list[TopicPartition]) -> None:
         """No election is tried where no other replica runs. That is the normal end of a cluster, and no failure."""
         machine, led = self._core.partitions, self._movable(partitions)
-        machine.change(led, PartitionStatus.ONLINE, machine.controlled_shutdown_rule())
+        results = machine.change(led, PartitionStatus.ONLINE, machine.controlled_shutdown_rule())
+        self._elected.update(each for each, result in results.items() if isinstance(result, PartitionState))
 
-    def finish(self) -> list[TopicPartition]:
-        """Returns what the broker still leads, and what another attempt may move."""
+    def end_portion(self) -> None:
+        """Hand over what had no drain, and leave the other partitions.
+
+        A broker of an earlier release has begun to follow its successors, so it is told to stop those too.
+        """
         core, leadership, broker = self._core, self._core.context.leadership, self._broker
         self._note_stopping()  # its session may have ended during the drain
-        logger.info("Shutting down broker %d", broker)
-        replicated = self._replicated()
-        followed = [
-            each
-            for each in replicated
-            if leadership[each].leader != broker and (each not in self._drained or broker in leadership[each].isr)
-        ]
-        self.hand_over([each for each in replicated if each not in self._drained])
-        with core.batch as batch:
-            for partition in followed:
-                batch.add_stop_replica([broker], partition, delete=False)
-        core.replicas.change([PartitionReplica(partition, broker) for partition in followed], ReplicaStatus.OFFLINE)
-        return self._movable(replicated)
+        replicated = self._replicated(self.portion)
+        followed = [PartitionReplica(each, broker) for each in replicated if leadership[each].leader != broker]
+        with core.batch.outbox.gathering():
+            self.hand_over([each for each in replicated if each not in self._drained])
+            core.replicas.change(followed, ReplicaStatus.OFFLINE, _elected=self._elected)
+
+    def remaining(self) -> list[TopicPartition]:
+        """What the broker still leads, and what another attempt may move."""
+        return self._movable(self._replicated(sorted(self._core.context.by_leader.get(self._broker, ()))))
 
     def _note_stopping(self) -> None:
         context, broker, broker_epoch = self._core.context, self._broker, self._broker_epoch
@@ -84,13 +107,14 @@ class Shutdown(Plan):
             each.id for each in context.brokers.values() if self._together.get(each.id) == each.epoch
         )
 
-    def _replicated(self) -> list[TopicPartition]:
-        """The broker's partitions that have other replicas too."""
+    def _replicated(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
+        """Those that have a replica on the broker, and other replicas too."""
         context = self._core.context
         return [
             each
-            for each in sorted(context.by_broker.get(self._broker, ()))
+            for each in partitions
             if each in context.leadership
+            and self._broker in context.replicas(each)
             and len(context.replicas(each)) > 1
             and not context.is_queued_for_deletion(each.topic)
         ]

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 
+from odradek.controller._departures import take_offline
 from odradek.controller._replica_reports import take_reports
 from odradek.controller._shutdowns import UNKNOWN_BROKER_EPOCH as UNKNOWN_BROKER_EPOCH
 from odradek.controller._shutdowns import Shutdown
@@ -13,12 +14,12 @@ from odradek.controller._term import ChangeWatches
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.reassignment import Reassignment
-from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
+from odradek.controller.states import PartitionReplica, ReplicaStatus
 from odradek.controller.topic_deletion import TopicDeletion
 from odradek.controller.zk import paths
 from odradek.controller.zk._machines import machine_by_broker, read_machines
 from odradek.controller.zk._registrations import Registration, current_registrations, read_registrations
-from odradek.controller.zk.payloads import BrokerInfo, PartitionState, PayloadError
+from odradek.controller.zk.payloads import BrokerInfo, PayloadError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Reports, carried
 from odradek.network.protocol.errors import ErrorCode
@@ -209,8 +210,10 @@ class BrokerChanges:
         Raises `ControllerMovedError` if this is not the controller, and `ApiError`.
         """
         shutdown = Shutdown(self._core, broker, broker_epoch, together or {})
+        shutdown.portion = shutdown.wanted()
         shutdown.begin(_drained)
-        return shutdown.finish()
+        shutdown.end_portion()
+        return shutdown.remaining()
 
     # -- consequences --------------------------------------------------------------------------------------------------
 
@@ -253,17 +256,13 @@ class BrokerChanges:
         self.unwatch(brokers)
 
     def _replicas_offline(self, replicas: Sequence[PartitionReplica]) -> None:
-        """Elect new leaders first, then take the replicas out of the ISRs."""
         core, context = self._core, self._core.context
         deleting = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
         kept = [item for item in replicas if not context.is_queued_for_deletion(item.partition.topic)]
-        leaderless = core.drains.without_draining(context.partitions_with_offline_leader())
-        core.partitions.change(leaderless, PartitionStatus.OFFLINE)
-        elected = core.partitions.trigger_online()
-        core.replicas.change(kept, ReplicaStatus.OFFLINE)
+        is_announced = take_offline(core, kept)
         if deleting:
             self._deletion.fail_replicas(deleting)
-        if not kept and not any(isinstance(item, PartitionState) for item in elected.values()):
+        if not is_announced:
             # Nothing else carried the new broker list to everyone.
             core.send_update_metadata()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
@@ -85,10 +85,10 @@ class LeaderElections:
             else:
                 self.from_znode()
 
-        draining: Collection[TopicPartition] = ()
+        draining = False
         try:
             elect = partial(self._run, election=ElectionType.PREFERRED, trigger=ElectionTrigger.ZNODE)
-            draining = self._core.drains.begin(PreferredElection(self._core, partitions, elect), Reply(finish))
+            draining = PreferredElection(self._core, partitions, elect).start(Reply(finish))
         finally:
             if not draining:
                 self.finish_znode()

@@ -16,6 +16,7 @@ from odradek.controller._drains import Plan
 from odradek.controller._move_plans import DroppedLeaders
 from odradek.controller._preferred import PreferredElection
 from odradek.controller._reply import Reply
+from odradek.controller._series import Series
 from odradek.controller._shutdowns import Shutdown
 from odradek.controller._term import enqueue_in_term
 from odradek.controller.broker_changes import BrokerChanges
@@ -125,7 +126,7 @@ class ControllerRequests:
             )
 
         plan = Shutdown(self._core, request.broker_id, request.broker_epoch, together)
-        reply = Reply(plan.finish, answer, refuse, ErrorCode.STALE_CONTROLLER_EPOCH)
+        reply = Reply(plan.remaining, answer, refuse, ErrorCode.STALE_CONTROLLER_EPOCH)
         serve = partial(self._serve, reply, plan)
         self._core.enqueue(f"ControlledShutdown({request.broker_id})", plan.state, serve, reply.abandon)
 
@@ -311,4 +312,7 @@ class ControllerRequests:
 
     def _serve(self, reply: Reply[Any], plan: Plan | None) -> None:
         """The reply comes in a later event if the plan replaces leaders that have to drain first."""
-        reply.send_unless(lambda: plan is not None and self._core.drains.begin(plan, reply))
+        if isinstance(plan, Series):
+            reply.send_unless(partial(plan.start, reply))
+        else:
+            reply.send_unless(lambda: plan is not None and self._core.drains.begin(plan, reply))

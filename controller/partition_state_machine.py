@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Container, Generator, Iterable
 from dataclasses import replace
 
 from odradek.controller._eligibility import Ballot
+from odradek.controller._first_states import derive_partition_states
 from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
 from odradek.controller.leader_election_rules import (
@@ -77,16 +78,7 @@ class PartitionStateMachine:
 
     def startup(self) -> None:
         """Derive the states from the leadership read at failover, then elect where a leader is missing."""
-        context = self._context
-        for partition in context.all_partitions():
-            state = context.leadership.get(partition)
-            if state is None:
-                status = PartitionStatus.NEW
-            elif context.is_replica_online(state.leader, partition):
-                status = PartitionStatus.ONLINE
-            else:
-                status = PartitionStatus.OFFLINE
-            context.set_partition_state(partition, status)
+        derive_partition_states(self._context)
         self.trigger_online()
 
     def trigger_online(self, topic: str | None = None) -> Results:

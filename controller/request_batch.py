@@ -5,9 +5,9 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from functools import lru_cache, partial
+from functools import lru_cache
 
-from odradek.controller import outgoing_requests
+from odradek.controller._outbox import Outbox
 from odradek.controller._quorum import Machines
 from odradek.controller.broker_channels import BrokerChannels
 from odradek.controller.config import ControllerConfig
@@ -50,10 +50,8 @@ class RequestBatch:
         channels: BrokerChannels,
         handlers: ResponseHandlers,
     ) -> None:
-        self._config = config
         self._context = context
-        self._channels = channels
-        self._handlers = handlers
+        self.outbox = Outbox(config, context, channels, handlers)
         self._leader_and_isr: dict[int, dict[TopicPartition, LeaderAndIsrPartitionState]] = {}
         self._stop_replica: dict[int, dict[TopicPartition, StopState]] = {}
         self._update_metadata_brokers: set[int] = set()
@@ -71,7 +69,9 @@ class RequestBatch:
         self._open = False
         try:
             if error_type is None:
-                self._send()
+                self.outbox.put(
+                    self._leader_and_isr, self._update_metadata_brokers, self._update_metadata, self._stop_replica
+                )
         finally:
             self._clear()
 
@@ -185,43 +185,6 @@ class RequestBatch:
                 standing.fallback_end_offset = ballot.reports[standing.fallback].end_offset
                 standing.fallback_missing = ballot.missing(standing.fallback)
         return tags_of(standing)
-
-    # -- sending -------------------------------------------------------------------------------------------------------
-
-    def _send(self) -> None:
-        registered = self._context.brokers
-        for broker in sorted(self._leader_and_isr.keys() & registered.keys()):
-            self._send_leader_and_isr(broker)
-        if self._update_metadata_brokers:
-            self._send_update_metadata(sorted(self._update_metadata_brokers & registered.keys()))
-        for broker in sorted(self._stop_replica.keys() & registered.keys()):
-            self._send_stop_replica(broker)
-
-    def _send_leader_and_isr(self, broker: int) -> None:
-        version = self._config.leader_and_isr_version
-        request = outgoing_requests.leader_and_isr(
-            version, self._config, self._context, broker, self._leader_and_isr[broker].values()
-        )
-
-        self._channels.send(broker, request, version, partial(self._handlers.leader_and_isr, broker))
-
-    def _send_update_metadata(self, brokers: list[int]) -> None:
-        version = self._config.update_metadata_version
-        for broker, request in outgoing_requests.update_metadata(
-            version, self._config, self._context, brokers, list(self._update_metadata.values())
-        ):
-            self._channels.send(broker, request, version, partial(self._handlers.update_metadata, broker))
-
-    def _send_stop_replica(self, broker: int) -> None:
-        version = self._config.stop_replica_version
-        partitions = self._stop_replica[broker]
-        deleted = frozenset(partition for partition, state in partitions.items() if state.delete)
-
-        def answered(response: StopReplicaResponse) -> None:
-            self._handlers.stop_replica(broker, response, deleted)
-
-        for request in outgoing_requests.stop_replica(version, self._config, self._context, broker, partitions):
-            self._channels.send(broker, request, version, answered)
 
     def _clear(self) -> None:
         self._leader_and_isr = {}

@@ -10,12 +10,14 @@ controller sends it, and whether the request names all partitions.
 
 from __future__ import annotations
 
+from odradek.broker.replication._health.activity import activity_of
 from odradek.broker.replication.become_leader_or_follower import is_of_older_controller
 from odradek.broker.requests._holds.topics import on_described
 from odradek.broker.requests._named_topics import report_internal_topics
 from odradek.broker.requests.cluster_action import is_stale_broker_epoch, require_broker
 from odradek.broker.requests.registry import Call, api
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest, UpdateMetadataResponse
@@ -50,7 +52,10 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
         broker.topic_purgatory_check({tp.topic for tp in named})
         for tp in named:
             manager.delayed.elect_leader.check_and_complete(tp)
-    return UpdateMetadataResponse()
+    if not is_tagged(request):
+        return UpdateMetadataResponse()
+    activity = activity_of(manager.membership, manager.log_manager.env.written_ns, manager.clock.monotonic_ns())
+    return UpdateMetadataResponse(unknown_tags=tags_of(activity))
 
 
 def _named(request: UpdateMetadataRequest, version: int) -> list[TopicPartition]:

@@ -100,6 +100,7 @@ def make_controller(
 def hand_over_leadership(
     context: BrokerContext, session: KazooSession, together: Mapping[int, int] | None = None
 ) -> None:
+    context.replica_manager.membership.is_leaving = True
     wrap = context.peer_security.to_controller
     controlled_shutdown(
         context.config,

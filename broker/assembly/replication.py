@@ -97,6 +97,7 @@ def make_replica_manager(
         peers.summary,
         peers.batch_at,
         partial(peers.batches, to_log_end=True),
+        metadata_cache.is_alive,
     )
     selector_class = config.get_optional_str("replica.selector.class")
     manager = ReplicaManager(

@@ -120,6 +120,7 @@ class RoleChanges:
             if is_of_older_controller(request, manager.controller_epoch):
                 return leader_and_isr_error(request, version, ErrorCode.STALE_CONTROLLER_EPOCH)
             manager.controller_epoch = request.controller_epoch
+            manager.membership.roles_epoch = request.broker_epoch
             manager.start_high_watermark_checkpoints()
             if manager.reporter is not None:
                 manager.reporter.is_heard = takes_reports
@@ -289,6 +290,9 @@ class RoleChanges:
         manager.fetchers.remove([partition.topic_partition for partition in fetch_again])
         for partition in fetch_again:
             manager.delayed.check_produce_and_fetch(partition.topic_partition)
+        if manager.membership.is_leaving:  # or leaders would try to take it into their ISRs, and wait for it meanwhile
+            in_sync = {change.partition for change in changes if manager.broker_id in change.state.isr}
+            fetch_again = [each for each in fetch_again if each in in_sync]
         if not manager.is_shutting_down:
             self._add_fetchers(manager.fetchers, (each for each in fetch_again if each.leader_id != NO_LEADER))
         return done

@@ -11,6 +11,7 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._availability import is_free, when_free
+from odradek.broker.replication._health.activity import Membership
 from odradek.broker.replication._health.doubts import Doubts
 from odradek.broker.replication._health.full_disks import FullDisks
 from odradek.broker.replication._health.missed_news import MissedNews
@@ -123,6 +124,7 @@ class ReplicaManager:
         self.repairs: Repairs | None = None
         """Both are set where brokers can reach each other."""
         self.is_shutting_down = False
+        self.membership = Membership()
         self._scheduler = scheduler
         self._action_queue = action_queue
         self.appender = LeaderAppender(partitions, delayed, replica_metrics, self._action_queue)
@@ -257,6 +259,7 @@ class ReplicaManager:
         self.log_dir_moves.stop([tp])
         self.doubts.take(tp)
         slot = self.partitions.remove(tp)
+        self.log_manager.env.written_ns.pop(tp, None)
         self._partition_metrics.remove(tp)
         self.metrics.remove_partition(tp)
         if isinstance(slot, Partition):

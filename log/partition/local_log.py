@@ -72,6 +72,8 @@ class LogEnvironment:
         self.bound = bound if bound is not None else OpenFileBound(DEFAULT_OPEN_FILES)
         self.on_io_error = on_io_error
         self.newest = NewestBytes()
+        self.written_ns: dict[TopicPartition, int] = {}
+        """The monotonic time of each log's last append, if this process has made one. Lock-free: single operations."""
         self.revision = object()
         """Lock-free: replaced after the settings or the topic id of a log have changed."""
         self._records_starts = False
@@ -218,6 +220,7 @@ class LocalLog:
         position = active.append(first_offset, last_offset, max_timestamp, offset_of_max_timestamp, records)
         self.end = tuple.__new__(LogOffsetMetadata, (last_offset + 1, active.base_offset, active.records.size))
         self._log_dir.appended += len(records)
+        self.env.written_ns[self.topic_partition] = now_ns
         changes = self.changes
         if (watchers := changes.of_end or changes.of_committed) or changes.newest:
             self.env.newest.add(changes, bool(watchers), first_offset, position, records, now_ns)

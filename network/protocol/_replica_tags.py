@@ -11,6 +11,8 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | AlterPartition request               | `Reports`                                                      |
 | its response                         | empty, if it has `handovers`: the controller takes those       |
 | partitions of its response           | `Guidance`, unless that is the default                         |
+| UpdateMetadata request               | empty: the controller takes `Activity`                         |
+| its response                         | `Activity`                                                     |
 | partitions of UpdateMetadata         | `Standing`, if there is no leader or an eligible replica       |
 | Metadata request                     | empty: the client takes `Standing`                             |
 | partitions of its response           | `Standing`, as in UpdateMetadata                               |
@@ -216,6 +218,22 @@ class Reports(Message, flexible=0):
     is_draining: bool = boolean(tag=3)
     """It has taken the request's `PlannedChanges`."""
     drained: list[Drained] = array(Drained, tag=4)
+
+
+class WrittenTopic(Struct):
+    topic: str = string()
+    partitions: list[int] = array(int32)
+    ages_ms: list[int] = array(int64)
+    """For each of the partitions, the time since its last append."""
+
+
+class Activity(Message, flexible=0):
+    """From a broker, for the order in which the controller handles many partitions."""
+
+    roles_epoch: int = int64(default=-1)
+    """The broker epoch of the last LeaderAndIsr request that it has applied."""
+    topics: list[WrittenTopic] = array(WrittenTopic)
+    """Its replicas that were written last, as a leader or as a follower."""
 
 
 class FullReplica(Struct):

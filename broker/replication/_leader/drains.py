@@ -182,19 +182,15 @@ class Drains:
             self.admitted -= order.appending  # they are stuck, and must not delay later drains too
         _warn("the successor has not caught up in a drain, so records with acks=1 may be lost", behind)
         if order.done and (not order.left or waited_ms >= _TOGETHER_MS):
-            done, order.done = sorted(order.done, key=self._written_ms, reverse=True), []
+            done, order.done = sorted(order.done, key=self._written_ns, reverse=True), []
             for changes in filter(None, (done[:_FIRST], done[_FIRST:])):
                 order.report(Drained(controller_epoch=order.controller_epoch, number=order.number, changes=changes))
         if order.left:
             self._call_in(_LOOK_MS + len(order.left) // 100, partial(self._look, order))
 
-    def _written_ms(self, change: PlannedChange) -> int:
-        """By the records' own timestamps. A log that this leader epoch has not written would have to read its index."""
-        partition = self._partitions.get(TopicPartition(change.topic, change.partition))
-        if partition is None or (log := partition.log) is None:
-            return -1
-        is_written = log.log_end_offset > (partition.leader_epoch_start_offset or 0)
-        return log.active_segment.max_timestamp.timestamp if is_written else -1
+    def _written_ns(self, change: PlannedChange) -> int:
+        partition = self._partitions.get(tp := TopicPartition(change.topic, change.partition))
+        return 0 if partition is None or (log := partition.log) is None else log.env.written_ns.get(tp, 0)
 
     def _outcome(self, order: _Order, pause: Pause, change: PlannedChange, waited_ms: int) -> DrainOutcome | None:
         """None while a longer wait may help. A pause that an earlier order has begun leaves less time."""

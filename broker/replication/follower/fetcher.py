@@ -53,6 +53,7 @@ from odradek.timer.worker import Worker, Workers
 logger = logging.getLogger("broker.replication.follower.fetcher")
 
 SHUTDOWN_MS = 30_000
+_UNLISTED_MS = 100
 _COMPARING = ReplicaState._COMPARING
 
 
@@ -92,6 +93,8 @@ class FollowerSide:
     ask: Callable[[Partition, int], LogSummary | None] = lambda partition, broker: None
     read: ReadBatch = lambda partition, broker, offset: None
     _read_all: ReadBatches | None = None
+    _is_listed: Callable[[int], bool] = lambda broker: True
+    """Whether the metadata list this broker."""
 
 
 class ReplicaFetcher:
@@ -117,6 +120,7 @@ class ReplicaFetcher:
         self._traffic = side.traffic
         self._on_high_watermark = side.on_high_watermark
         self._rebuilds = side.rebuilds
+        self._is_listed = side._is_listed
         self._truncates_on_fetch = side.version.truncates_on_fetch
         self._worker = Worker(name, self.step, clock, interrupt=leader.close, backoff_ms=backoff_ms, workers=workers)
         followed = self._followed = Followed(
@@ -228,6 +232,8 @@ class ReplicaFetcher:
 
     def step(self) -> int:
         """One round. Returns how long to wait before the next one, 0 for not at all."""
+        if not self._is_listed(self._leader.leader_id):
+            return _UNLISTED_MS  # a fetch would confirm it as the leader of all its partitions, while it loses them
         AWAITED.add(me := threading.get_ident())  # what `awaited` does, at a tenth of the cost
         try:
             return self._round()

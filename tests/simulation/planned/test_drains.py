@@ -13,7 +13,7 @@ from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.requests._produce import appending
 from odradek.broker.turns import produce
-from odradek.controller import _preferred
+from odradek.controller import _portions
 from odradek.controller._drains import Drains
 from odradek.controller.channel_manager import BrokerChannel
 from odradek.controller.event_manager import ControllerState
@@ -215,7 +215,7 @@ def test_a_rebalance_elects_without_a_drain_under_a_leader_of_an_earlier_release
 
 
 def test_one_check_hands_everything_over_in_portions_while_producers_write(site):
-    site.patch(_preferred, "_PORTION", 2)
+    site.patch(_portions, "SIZE", 2)
     other = CreatableTopic(name="other", num_partitions=-1, replication_factor=-1)
     other.assignments = [CreatableReplicaAssignment(partition_index=each, broker_ids=[2, 1]) for each in range(6)]
     site.ask(4, CreateTopicsRequest(topics=[other], timeout_ms=3_000), 4)

@@ -41,8 +41,7 @@ def test_nothing_is_read_of_what_the_controller_wrote_itself(cluster: Harness, m
     cluster.create_topic("t", {0: [2, 1, 3], 1: [1, 2, 3]})
     reads = watched_reads(cluster, monkeypatch)
     lose_broker_2(cluster)
-    # Out of the ISR by the election already: that is made sure of.
-    assert reads == [LED]
+    assert reads == []
     assert cluster.leader_isr(LED) == (1, (1, 3), 1)
     assert cluster.leader_isr(FOLLOWED) == (1, (1, 3), 1)
 
@@ -83,5 +82,5 @@ def test_where_leaders_write_the_states_they_are_read_first(
     cluster.create_topic("t", {0: [2, 1, 3], 1: [1, 2, 3]})
     reads = watched_reads(cluster, monkeypatch)
     lose_broker_2(cluster)
-    assert sorted(reads) == [LED, LED, FOLLOWED]
+    assert sorted(reads) == [LED, FOLLOWED]
     assert cluster.leader_isr(LED) == (1, (1, 3), 1)

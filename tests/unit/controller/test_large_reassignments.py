@@ -77,7 +77,7 @@ class Killed(BaseException):
     pass
 
 
-@pytest.mark.parametrize("writes", range(1, 7))
+@pytest.mark.parametrize("writes", range(1, 6))
 def test_the_next_controller_completes_them_after_a_crash_at_any_write(cluster, monkeypatch, writes):
     targets, fenced, done = begin(cluster, "t", 4), cluster.zk.fenced, []
 
