@@ -12,7 +12,10 @@ from pathlib import Path
 
 import psutil
 import pywintypes
+import win32api
+import win32con
 import win32file
+import win32process
 
 from odradek import Cluster
 
@@ -70,7 +73,13 @@ def logged(cluster, levels="ERROR|CRITICAL"):
 
 def descendants(pid):
     """The Python processes below this one."""
-    return [each for each in psutil.Process(pid).children(recursive=True) if "python" in each.name()]
+    return [each for each in psutil.Process(pid).children(recursive=True) if "python" in _program(each.pid)]
+
+
+def _program(pid):
+    """psutil asks in a way that Wine lacks."""
+    process = win32api.OpenProcess(win32con.PROCESS_QUERY_INFORMATION | win32con.PROCESS_VM_READ, False, pid)
+    return os.path.basename(win32process.GetModuleFileNameEx(process, 0))
 
 
 def have_ended(processes):

@@ -25,12 +25,13 @@ from odradek import Cluster, ClusterError
 from odradek.testing import KafkaContainer
 
 
-class TestThreeBrokers:
-    @pytest.fixture(scope="class")
-    def cluster(self):
-        with started(3) as cluster:
-            yield cluster
+@pytest.fixture(scope="class")
+def cluster():
+    with started(3) as cluster:
+        yield cluster
 
+
+class TestThreeBrokers:
     def test_a_healthy_start_logs_no_warning(self, cluster):
         assert logged(cluster, "WARNING|ERROR|CRITICAL") == []
 

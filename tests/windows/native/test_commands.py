@@ -20,21 +20,27 @@ def odradek(*arguments, **options):
     return run(ODRADEK, *arguments, **options)[0]
 
 
-class TestDetached:
-    @pytest.fixture(scope="class", autouse=True)
-    def note(self, temporary):
-        before = os.listdir(temporary)
-        assert odradek(*DEV, "--detach", "--override=offsets.topic.num.partitions=3").startswith(b"ready: ")
-        notes = Path(os.environ["XDG_STATE_HOME"], "odradek", "dev")
+@pytest.fixture(scope="class")
+def note(temporary):
+    """That of a detached cluster, which leaves nothing behind."""
+    before = os.listdir(temporary)
+    assert odradek(*DEV, "--detach", "--override=offsets.topic.num.partitions=3").startswith(b"ready: ")
+    notes = Path(os.environ["XDG_STATE_HOME"], "odradek", "dev")
+    try:
         [path] = notes.glob("*.json")
         note = json.loads(path.read_text())
         servers = descendants(note["pid"])
         yield note
+    finally:
         odradek("dev", "stop")
-        assert have_ended(servers)
-        assert os.listdir(temporary) == before
-        eventually(lambda: not os.listdir(notes))
+    assert len(servers) == 2
+    assert have_ended(servers)
+    assert os.listdir(temporary) == before
+    eventually(lambda: not os.listdir(notes))
 
+
+@pytest.mark.usefixtures("note")
+class TestDetached:
     def test_status_and_logs(self, note):
         assert note["bootstrap"].encode() in odradek("dev", "status")
         assert b"WARNING" not in (shown := odradek("dev", "logs", "-n", "1000"))
@@ -127,4 +133,5 @@ def test_what_is_left_out_is_refused_in_one_line(arguments, tmp_path):
 
 
 def test_chaos_is_refused_in_one_line(tmp_path):
-    assert re.fullmatch(REFUSAL, run(sys.executable, "-m", "pytest", "--kafka-chaos=1", code=4, directory=tmp_path)[1])
+    command = sys.executable, "-m", "pytest", "-p", "no:asyncio", "--kafka-chaos=1"
+    assert re.fullmatch(REFUSAL, run(*command, code=4, directory=tmp_path)[1])
