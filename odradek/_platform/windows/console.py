@@ -46,4 +46,5 @@ def _has_input(source: BinaryIO) -> bool:
 
 def is_broken_pipe(error: OSError) -> bool:
     """The C runtime reports a write to a pipe without a reader as an invalid argument."""
-    return isinstance(error, BrokenPipeError) or (error.errno == errno.EINVAL and error.filename is None)
+    is_of_a_write = error.filename is None and error.winerror is None
+    return isinstance(error, BrokenPipeError) or (error.errno == errno.EINVAL and is_of_a_write)

@@ -17,6 +17,7 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
 
+from odradek._platform import IS_WINDOWS
 from odradek._platform.files import fcntl, os, read_bytes
 from odradek.client.errors import CommandError
 from odradek.dev._faults.parts import SELECTORS, selectors_of
@@ -169,8 +170,10 @@ class RuleFile:
             os.pwrite(file.fileno(), b"\0", UNUSED)
 
     def rules(self) -> list[Rule]:
-        """Those that have not been removed, the oldest first. It needs no lock, because the file is replaced whole."""
-        return [Rule(**each) for each in json.loads(read_bytes(self._rules))["rules"]]
+        """Those that have not been removed, the oldest first. The file is replaced whole, so only Windows needs the lock:
+        a broker that was paused while it had the file open would keep all others from replacing it."""
+        with self.locked() if IS_WINDOWS else contextlib.nullcontext():
+            return [Rule(**each) for each in json.loads(read_bytes(self._rules))["rules"]]
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[int]:

@@ -10,6 +10,7 @@ from pathlib import Path
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
+from confluent_kafka import ShareConsumer
 from support import IS_WINE, ODRADEK, START_S, descendants, eventually, have_ended, run
 
 DEV = ("dev", "--brokers=1", "--port=0", f"--ready-timeout-ms={START_S * 1000}")
@@ -83,6 +84,14 @@ class TestDetached:
             consumer.stdout.readline()
             consumer.stdout.close()
             assert consumer.stderr.read() == b""
+
+    def test_a_share_group_reads_stored_records(self, note):
+        odradek("configs", "set", "--group", "workers", "share.auto.offset.reset=earliest")
+        odradek("produce", "jobs", data=b"4\n5\n")
+        consumer = ShareConsumer({"bootstrap.servers": note["bootstrap"], "group.id": "workers"})
+        consumer.subscribe(["jobs"])
+        assert [job.value() for job in eventually(lambda: consumer.poll(1))] == [b"4", b"5"]
+        consumer.close()
 
     def test_an_argument_is_no_pattern(self, tmp_path):
         (tmp_path / "a file").touch()

@@ -1,5 +1,6 @@
 """Logs are deleted, cleaned and recovered beside a virus scanner, and no open file fails their directory."""
 
+import json
 import os
 import socket
 import struct
@@ -189,3 +190,19 @@ def test_a_stopped_directory_verifies(cluster):
     run(ODRADEK, "log", "verify", str(cluster.directory / "broker-0" / "data"))
     run(ODRADEK, "log", "dump", str(cluster.directory / "broker-0" / "data" / f"{'v' * 249}-0" / FIRST_SEGMENT))
     cluster.start_broker(0)
+
+
+def test_a_replica_moves_to_another_directory_although_its_file_is_held(tmp_path):
+    first, second = tmp_path / "first", tmp_path / "second"
+    with started(config=CONFIG | {"log.dirs": f"{first},{second}"}) as cluster, Scanner(tmp_path):
+        fill(cluster, "moved", 1)
+        source, target = (first, second) if (first / "moved-0").exists() else (second, first)
+        partition = {"topic": "moved", "partition": 0, "replicas": [0], "log_dirs": [str(target)]}
+        (plan := tmp_path / "plan.json").write_text(json.dumps({"version": 1, "partitions": [partition]}))
+        with hold(source / "moved-0" / FIRST_SEGMENT):
+            run(ODRADEK, "reassign", "execute", str(plan), "--bootstrap-server", cluster.bootstrap_servers)
+            eventually((target / "moved-0").exists)
+            cluster.produce("moved", "last")
+        eventually(lambda: not list(source.glob("moved*")))
+        assert len(values(cluster, "moved")) == 101
+        assert logged(cluster) == []
