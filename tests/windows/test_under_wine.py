@@ -30,7 +30,7 @@ def python(wine):
 def passes(wine, python, file):
     code, output = wine.run(python, "-m", "pytest", "-p", "no:cacheprovider", windows_path(NATIVE / file))
     print(output)
-    return code == 0 and " skipped" not in output.splitlines()[-1]
+    return code == 0 and "SKIPPED" not in output
 
 
 def test_the_wheel_needs_no_compiler(wine):

@@ -156,7 +156,9 @@ class RuleFile:
     def create(self) -> None:
         """Begin without rules, whatever an earlier run has left."""
         self.run_file.unlink(missing_ok=True)
-        self._armed.write_bytes(bytes(_KEYS))
+        self._armed.touch()
+        with self._armed.open("r+b") as file:  # not cut, since a broker of another run may still have it mapped
+            file.write(bytes(_KEYS))
         self._rules.write_text(json.dumps({"last_id": 0, "rules": []}))
 
     def armed(self) -> mmap.mmap:
@@ -170,8 +172,11 @@ class RuleFile:
             os.pwrite(file.fileno(), b"\0", UNUSED)
 
     def rules(self) -> list[Rule]:
-        """Those that have not been removed, the oldest first. The file is replaced whole, so only Windows needs the lock:
-        a broker that was paused while it had the file open would keep all others from replacing it."""
+        """Those that have not been removed, the oldest first.
+
+        The file is replaced whole, so only Windows needs the lock: a broker that was paused while it had the file open
+        would keep all others from replacing it.
+        """
         with self.locked() if IS_WINDOWS else contextlib.nullcontext():
             return [Rule(**each) for each in json.loads(read_bytes(self._rules))["rules"]]
 

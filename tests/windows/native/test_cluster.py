@@ -62,7 +62,9 @@ class TestThreeBrokers:
     def test_a_fault_fires_as_often_as_it_is_told(self, cluster):
         cluster.create_topic("faulty")
         with cluster.inject("Produce", topic="faulty", error="NOT_ENOUGH_REPLICAS", times=3) as fault:
-            cluster.produce("faulty", "1")
+            producer = Producer({**cluster.client_config, "enable.idempotence": True})
+            producer.produce("faulty", "1")
+            assert producer.flush(60) == 0
         assert (fault.hits, values(cluster, "faulty")) == (3, [b"1"])
 
     def test_a_former_leader_truncates_what_paused_followers_have_missed(self, cluster):

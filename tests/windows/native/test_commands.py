@@ -61,7 +61,7 @@ class TestDetached:
         shown = odradek("consume", "orders", "--from-beginning", "--max", "1", "--print-key", "--group", "tour")
         assert shown == "zoë\t3 äpfel €\n".encode()
         assert b"tour" in odradek("groups", "list")
-        assert b"\\\\?" not in (directories := odradek("log-dirs", "describe"))
+        assert b"\\\\?" not in (directories := odradek("log-dirs"))
         assert "Zoë A".encode() in directories
 
     def test_streams_are_binary(self):
@@ -83,7 +83,8 @@ class TestDetached:
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as consumer:
             consumer.stdout.readline()
             consumer.stdout.close()
-            assert consumer.stderr.read() == b""
+            assert len(consumer.stderr.readlines()) == 1  # which names the cluster
+        assert consumer.returncode == 0
 
     def test_a_share_group_reads_stored_records(self, note):
         odradek("configs", "set", "--group", "workers", "share.auto.offset.reset=earliest")
@@ -134,7 +135,12 @@ def test_a_reserved_port_is_explained():
 
 @pytest.mark.parametrize(
     "arguments",
-    ["registry", "dev --port=0 --registry-port=0", "zookeeper --java --port=0", "server --config=a --processes=2"],
+    [
+        "registry --bootstrap-server=127.0.0.1:1",
+        "dev --port=0 --registry-port=0",
+        "zookeeper --java --port=0",
+        "server --config=a --processes=2",
+    ],
 )
 def test_what_is_left_out_is_refused_in_one_line(arguments, tmp_path):
     (tmp_path / "a").write_text("zookeeper.connect=127.0.0.1:1\n")
