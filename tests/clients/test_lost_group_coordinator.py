@@ -1,13 +1,14 @@
 """With the checklist's settings, librdkafka's transactions get past a group coordinator that has fallen silent."""
 
 import re
-from concurrent.futures import ThreadPoolExecutor, wait
 from itertools import count, islice
+from threading import Thread
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from odradek import Cluster
 from tests.support.paths import ROOT
+from tests.support.polling import eventually
 
 
 def checklists_settings():
@@ -17,7 +18,7 @@ def checklists_settings():
 
 class Service:
     def __init__(self, cluster, group):
-        self.group = group
+        self.group, self.offset = group, None
         config = {**cluster.client_config, **checklists_settings(), "log_level": 0}
         self._producer = Producer({**config, "transactional.id": group})
         self._producer.init_transactions()
@@ -26,13 +27,14 @@ class Service:
         consumer.close()
 
     def commit(self, offset):
-        while True:
+        while self.offset != offset:
             self._producer.begin_transaction()
             try:
                 for partition in range(3):
                     self._producer.produce("results", self.group, partition=partition)
                 self._producer.send_offsets_to_transaction([TopicPartition("orders", 0, offset)], self._metadata)
-                return self._producer.commit_transaction()
+                self._producer.commit_transaction()
+                self.offset = offset
             except KafkaException as error:
                 if error.args[0].fatal():
                     raise
@@ -40,7 +42,7 @@ class Service:
 
 
 def test_no_service_hangs_in_send_offsets_to_transaction():
-    with Cluster(brokers=3) as cluster, ThreadPoolExecutor(6) as pool:
+    with Cluster(brokers=3) as cluster:
         cluster.create_topic("orders")
         cluster.create_topic("results", 3)
         groups = (group for number in count() if cluster.coordinator(group := f"service-{number}") == 0)
@@ -48,12 +50,10 @@ def test_no_service_hangs_in_send_offsets_to_transaction():
         for each in services:
             each.commit(1)
         cluster.pause(0)
-        try:
-            done, hanging = wait([pool.submit(each.commit, 2) for each in services], timeout=120)
-            assert (len(hanging), [each.result() for each in done]) == (0, [None] * 6)
-            cluster.consume("results", 36)
-            assert len(cluster.consume("results")) == 36
-            for each in services:
-                assert cluster.committed(each.group, "orders") == {0: 2}
-        finally:
-            cluster.resume(0)  # a new connection frees those that hang
+        for each in services:
+            Thread(target=each.commit, args=[2], daemon=True).start()  # nothing can end a call that hangs
+        cluster.consume("results", 36, timeout=120)
+        for each in services:
+            eventually(lambda each=each: each.offset == 2)
+            assert cluster.committed(each.group, "orders") == {0: 2}
+        assert len(cluster.consume("results")) == 36
