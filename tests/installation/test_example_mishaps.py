@@ -105,7 +105,7 @@ def test_the_service_gets_past_the_loss_of_its_groups_coordinator(orders, fault)
                 cluster.consume(topics.accepted, 60, timeout=120)
                 assert sorted(each.value for each in cluster.consume(topics.accepted)) == sorted(values)
             finally:
-                cluster.start_broker(victim)  # a new connection frees a service that hangs
+                cluster.start_broker(victim)  # so that the consumer can leave its group at once
 
 
 @contextmanager
