@@ -18,9 +18,18 @@ from tests.installation.environments import git_url
 
 PYTHON = "3.11"
 """From 3.12 on, `venv` makes a call that ends the process under Wine 8."""
-TOOLS = ["pytest", "pytest-asyncio", "pytest-timeout", "pytest-xdist", "confluent-kafka", "aiokafka", "cryptography"]
+TOOLS = [
+    "pytest",
+    "pytest-asyncio",
+    "pytest-timeout",
+    "pytest-xdist",
+    "confluent-kafka",
+    "aiokafka",
+    "faststream",
+    "cryptography",
+]
 """What the documented command installs beside the wheel."""
-FOR_WINE = ["cramjam==2.8.3", "cryptography==42.0.0"]
+FOR_WINE = ["cramjam==2.8.3", "cryptography==42.0.0", "pydantic==2.6.4"]
 """Later releases need a library that Wine 8 lacks."""
 _WINDOWS = {"sys_platform": "win32", "os_name": "nt", "python_version": PYTHON, "extra": ""}
 
@@ -41,6 +50,7 @@ class Wine:
             "WINEDLLOVERRIDES": "mscoree=;mshtml=;winedbg.exe=",  # no offers of downloads, and no debugger
             "WINEPATH": f"{windows_path(base)};{windows_path(base / 'Library' / 'bin')}",
             "LC_ALL": "C.UTF-8",
+            "PYTHONDONTWRITEBYTECODE": "",
         }
         create = ["micromamba", "create", "-y", "-q", "-p", base, "--platform", "win-64", "-c", "conda-forge"]
         subprocess.run([*create, f"python={PYTHON}"], check=True)

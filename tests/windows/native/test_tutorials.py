@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support import python, run
+from support import eventually, python, run
 
 START = Path(__file__).parents[3] / "docs" / "start"
 
@@ -23,7 +23,7 @@ def run_pytest(directory, tests, *options):
 @pytest.fixture(autouse=True)
 def no_cluster_is_left(temporary):
     yield
-    assert [name for name in os.listdir(temporary) if name.startswith("odradek")] == []
+    eventually(lambda: not any(name.startswith("odradek") for name in os.listdir(temporary)))
 
 
 def test_installation():
