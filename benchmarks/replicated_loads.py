@@ -9,13 +9,14 @@ import socket
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from benchmarks.raw_clients import MODERN, Committer, Producer, Writer
 from benchmarks.targets import HOST
 from benchmarks.turn_loads import DrivenReader, Steps
-from odradek.broker.cluster.metadata_cache import Node
+from odradek.broker.cluster.metadata_cache import LiveBroker, Node
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher_manager import FetcherId
@@ -138,6 +139,8 @@ def _following(reader: DrivenReader, stack: ExitStack, copy: Partition, source: 
     listener = stack.enter_context(socket.create_server((HOST, 0)))
     threading.Thread(target=partial(_lead, listener, first, copy.leader_epoch), daemon=True).start()
     node = Node(2, HOST, listener.getsockname()[1], None)
+    cache = reader.broker.context.metadata_cache
+    cache.snapshot = replace(cache.snapshot, brokers={**cache.snapshot.brokers, node.id: LiveBroker(node.id, {}, None)})
     fetcher = reader.broker.replica_manager.fetchers._make(FetcherId(2, 0), node)
     stack.callback(fetcher.shutdown)
     fetcher.add({copy.topic_partition: InitialFetchState(copy.topic_id, node, copy.leader_epoch, 0)})

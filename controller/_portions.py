@@ -36,8 +36,8 @@ class Portions:
         self._ages_ms: dict[TopicPartition, int] = {}
         if len(self._left) > SIZE:
             core.batch.outbox.ask(self._context.registered_ids, self._responses.__setitem__, for_activity=True)
+            self._sort()
             self._await_responses()
-            self._left.sort(key=self._rank)
 
     def __bool__(self) -> bool:
         return bool(self._left)
@@ -52,9 +52,12 @@ class Portions:
         return rest
 
     def has_roles(self, broker: int) -> bool:
-        """Whether it has said that a controller has told it all its partitions since it registered."""
+        """Whether it needs none, or has said that a controller has told it all its partitions since it registered."""
         self._read_responses()
-        return broker in self._context.brokers and self._roles_epochs.get(broker) == self._context.brokers[broker].epoch
+        return (
+            not self._context.by_broker.get(broker)
+            or self._roles_epochs.get(broker) == self._context.brokers[broker].epoch
+        )
 
     def _await_responses(self) -> None:
         context = self._context
@@ -73,7 +76,8 @@ class Portions:
                 for number, age_ms in zip(topic.partitions, topic.ages_ms, strict=False):
                     partition = TopicPartition(topic.topic, number)
                     self._ages_ms[partition] = min(age_ms, self._ages_ms.get(partition, age_ms))
-            self._left.sort(key=self._rank)
+            self._sort()
 
-    def _rank(self, partition: TopicPartition) -> tuple[bool, float, TopicPartition]:
-        return partition.topic not in INTERNAL_TOPICS, self._ages_ms.get(partition, inf), partition
+    def _sort(self) -> None:
+        ages_ms = self._ages_ms
+        self._left.sort(key=lambda each: (each.topic not in INTERNAL_TOPICS, ages_ms.get(each, inf), each))

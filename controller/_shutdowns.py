@@ -47,9 +47,16 @@ class Shutdown(Series):
         return super().start(reply)
 
     def wanted(self) -> list[TopicPartition]:
+        """An earlier request may have done some of them."""
+        context, broker = self._core.context, self._broker
         self._note_stopping()
-        logger.info("Shutting down broker %d", self._broker)
-        return self._replicated(sorted(self._core.context.by_broker.get(self._broker, ())))
+        logger.info("Shutting down broker %d", broker)
+        return [
+            each
+            for each in self._replicated(sorted(context.by_broker.get(broker, ())))
+            if broker in context.leadership[each].isr
+            or context.replica_state(PartitionReplica(each, broker)) is not ReplicaStatus.OFFLINE
+        ]
 
     def partitions(self) -> list[TopicPartition]:
         self._note_stopping()

@@ -57,8 +57,10 @@ class Result(NamedTuple):
     """Until the stopping broker's process had ended."""
 
 
-def create_quiet(cluster: Cluster, count: int) -> dict[str, int]:
-    """Returns the topics with their numbers of partitions, each of which has a record."""
+def create_quiet(cluster: Cluster, count: int) -> None:
+    """Each of these partitions gets a record. The groups' coordinators get their topic too."""
+    with cluster.client() as client:
+        client.coordinator("any")
     sizes = [min(_TOPIC_PARTITIONS, count - at) for at in range(0, count, _TOPIC_PARTITIONS)]
     topics = {f"quiet-{number}": size for number, size in enumerate(sizes)}
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
@@ -68,7 +70,6 @@ def create_quiet(cluster: Cluster, count: int) -> dict[str, int]:
             producer.produce(topic, b"quiet", partition=partition)
         if producer.flush(_LIMIT_S):
             raise RuntimeError(f"{topic} has not taken its records")
-    return topics
 
 
 def create(cluster: Cluster, topic: str, partitions: int) -> None:
@@ -100,11 +101,11 @@ def suffer(cluster: Cluster, zookeeper: str, event: Event, busy: Mapping[str, in
             if writer.returncode:
                 raise RuntimeError("an application has failed")
         lines = {topic: [line.split() for line in (directory / topic).read_text().splitlines()] for topic in busy}
+    _bring_back(cluster, victim)
     lost = 0
     for topic, count in busy.items():
         stored = {value.decode() for values in read_back(cluster, topic, count).values() for value in values}
         lost += sum(value not in stored for value, _, _ in lines[topic])
-    _bring_back(cluster, victim)
     waits_s = {topic: max(float(at) - max(float(due), began) for _, due, at in each) for topic, each in lines.items()}
     return Result(waits_s, lost, last_s, stop_s)
 

@@ -54,7 +54,10 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
             manager.delayed.elect_leader.check_and_complete(tp)
     if not is_tagged(request):
         return UpdateMetadataResponse()
-    activity = activity_of(manager.membership, manager.log_manager.env.written_ns, manager.clock.monotonic_ns())
+    written_ns, answered_ns = manager.log_manager.env.written_ns, manager.fetchers.answered_ns()
+    activity = activity_of(
+        manager.membership, manager.partitions, written_ns, answered_ns, manager.clock.monotonic_ns()
+    )
     return UpdateMetadataResponse(unknown_tags=tags_of(activity))
 
 

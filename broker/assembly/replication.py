@@ -85,12 +85,11 @@ def make_replica_manager(
     report = reporter.report
     set_aside = log_manager.env.records_set_aside.mark
     peers = Peers(config, metadata_cache, partial(_connect, config, metadata_cache, clock, wrap, set()), clock)
-    on_committed = delayed.fetch.check_and_complete
     side = FollowerSide(
         partitions,
         traffic,
         config.version,
-        on_committed,
+        delayed.fetch.check_and_complete,
         rebuilds,
         report,
         set_aside,

@@ -224,7 +224,7 @@ class WrittenTopic(Struct):
     topic: str = string()
     partitions: list[int] = array(int32)
     ages_ms: list[int] = array(int64)
-    """For each of the partitions, the time since its last append."""
+    """The time since each one's last append. A follower counts it only up to its leader's last response."""
 
 
 class Activity(Message, flexible=0):

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from heapq import nlargest
-from operator import itemgetter
+from heapq import nsmallest
 from typing import Final
 
+from odradek.broker.replication.partitions import Partitions
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Activity, WrittenTopic
 
@@ -24,10 +25,22 @@ class Membership:
     """Its controlled shutdown has begun, so it begins to fetch only partitions whose ISR it is in."""
 
 
-def activity_of(membership: Membership, written_ns: dict[TopicPartition, int], now_ns: int) -> Activity:
+def activity_of(
+    membership: Membership,
+    partitions: Partitions,
+    written_ns: dict[TopicPartition, int],
+    answered_ns: Mapping[int, int],
+    now_ns: int,
+) -> Activity:
+    """`answered_ns` has each leader's last response. Nothing has come from a dead one since, however busy it was."""
+    ages_ms = [
+        (max(0, answered_ns.get(partition.leader_id, now_ns) - time_ns) // 1_000_000, tp)
+        for tp, time_ns in written_ns.copy().items()
+        if (partition := partitions.get(tp)) is not None and partition.leader_id is not None
+    ]
     topics: dict[str, WrittenTopic] = {}
-    for (name, number), time_ns in nlargest(_MOST, written_ns.copy().items(), key=itemgetter(1)):
+    for age_ms, (name, number) in nsmallest(_MOST, ages_ms):
         topic = topics.get(name) or topics.setdefault(name, WrittenTopic(topic=name))
         topic.partitions.append(number)
-        topic.ages_ms.append((now_ns - time_ns) // 1_000_000)
+        topic.ages_ms.append(age_ms)
     return Activity(roles_epoch=membership.roles_epoch, topics=list(topics.values()))

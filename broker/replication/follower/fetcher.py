@@ -93,7 +93,7 @@ class FollowerSide:
     ask: Callable[[Partition, int], LogSummary | None] = lambda partition, broker: None
     read: ReadBatch = lambda partition, broker, offset: None
     _read_all: ReadBatches | None = None
-    _is_listed: Callable[[int], bool] = lambda broker: True
+    _is_listed: Callable[[int], bool] | None = None
     """Whether the metadata list this broker."""
 
 
@@ -141,6 +141,8 @@ class ReplicaFetcher:
         self._on_bytes = on_bytes
         self._on_request = on_request
         self._was_answered = False
+        self.answered_ns = 0
+        """The monotonic time of the leader's last response to a fetch."""
         self._wanted = Wanted(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
         self._moved_high_watermarks: list[TopicPartition] = []
         # Of the response that is being applied.
@@ -232,7 +234,7 @@ class ReplicaFetcher:
 
     def step(self) -> int:
         """One round. Returns how long to wait before the next one, 0 for not at all."""
-        if not self._is_listed(self._leader.leader_id):
+        if self._is_listed is not None and not self._is_listed(self._leader.leader_id):
             return _UNLISTED_MS  # a fetch would confirm it as the leader of all its partitions, while it loses them
         AWAITED.add(me := threading.get_ident())  # what `awaited` does, at a tenth of the cost
         try:
@@ -296,7 +298,7 @@ class ReplicaFetcher:
                 for tp in list(self._states):
                     self._followed.delay(tp)
             return False
-        self._was_answered = True
+        self._was_answered, self.answered_ns = True, self._clock.monotonic_ns()
         self._followed.failures.is_over("fetching")
         self._on_request()
         with self._lock:

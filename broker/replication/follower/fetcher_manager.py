@@ -108,6 +108,11 @@ class FetcherManager:
         fetchers = list(self._fetchers.items())
         return [(key.leader_id, key.number, fetcher.count, fetcher.max_lag) for key, (_, fetcher) in fetchers]
 
+    def answered_ns(self) -> dict[int, int]:
+        """By leader, the monotonic time of its last response, if there has been one."""
+        times = sorted((fetcher.answered_ns, key.leader_id) for key, (_, fetcher) in list(self._fetchers.items()))
+        return {leader: time_ns for time_ns, leader in times if time_ns}
+
     def shutdown_idle_threads(self) -> None:
         """End the fetchers that have no partition left."""
         with self._lock:

@@ -9,7 +9,9 @@ from collections.abc import Callable
 from pathlib import Path
 from random import Random
 
+from odradek.controller import _portions
 from odradek.controller.zk.ops import Delete
+from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.operators.elections import Elections
 from tests.simulation.operators.replicas import Replicas
@@ -57,6 +59,9 @@ class Machines:
         self._stories = [self._restart_one, self._restart_one, self._stop_in_turn, self._kill_all]
         if len(self.cluster.brokers) > 1:
             self._stories += [self._stop_in_turn, self._cut_off_follower]
+            if self.cluster.seed % 3 == 2:
+                self.cluster.patch(_portions, "SIZE", 1)
+                self._stories += [self._crash_between_portions] * 3
 
     def next(self) -> None:
         self._pause(1_200)
@@ -112,6 +117,35 @@ class Machines:
         self._elections.unreachable = None
         cluster.heal()
 
+    def _crash_between_portions(self) -> None:
+        """A broker stops or is killed. The controller that handles that is killed after its first portion."""
+        self.start_all()
+        cluster, broker, take, found = self.cluster, self._shuffled()[0], _portions.Portions.take, []
+
+        def take_slowly(portions: _portions.Portions) -> list[TopicPartition]:
+            if portions and hasattr(portions, "has_begun"):
+                found.extend(
+                    each for each in cluster.brokers.values() if each.process is cluster.runtime.current.process
+                )
+                cluster.runtime.sleep(50)
+            portions.has_begun = True
+            return take(portions)
+
+        cluster.patch(_portions.Portions, "take", take_slowly)
+        if is_stopped := self.rng.random() < 0.5:
+            broker.stop()
+        else:
+            self._kill(broker)
+        cluster.runtime.run(lambda: bool(found), _BUSY_WAIT_MS)
+        cluster.patch(_portions.Portions, "take", take)
+        self._pause(40)  # so the first portion's requests may or may not have arrived
+        if found and found[0].up:
+            self._counts["crashes between portions"] += 1
+            is_stopped &= found[0] is not broker
+            self._kill(found[0])
+        if is_stopped:
+            self._await_stop(broker)
+
     def _end(self, broker: SimBroker) -> None:
         if self.rng.random() < self._kill_share:
             return self._kill(broker)
@@ -119,8 +153,11 @@ class Machines:
         self._counts["stops"] += 1
         self._replicas.check_metrics()
         broker.stop()
+        return self._await_stop(broker)
+
+    def _await_stop(self, broker: SimBroker) -> None:
         self._await(lambda: not broker.up, f"{broker.host} does not stop")
-        return self._elections.stopped(broker)
+        self._elections.stopped(broker)
 
     def _kill(self, broker: SimBroker) -> None:
         self.cluster.note(f"{broker.host} is killed")

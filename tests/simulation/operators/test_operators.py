@@ -40,6 +40,7 @@ def test_many_seeds_pass_and_reach_every_ingredient():
     reached = set(re.findall(r", ([\w ]+): [1-9]", summary))
     assert reached >= {"stops", "kills", "cut off", "upgrades", "rollbacks", "reassignments", "moves", "DeleteRecords"}
     assert reached >= {"early elections", "long waits", "truncations", "acknowledged batches set aside"}
+    assert "crashes between portions" in reached
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=LONG) for name in MUTATIONS])
