@@ -11,6 +11,7 @@ from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.consumer.group import ConsumerGroup
 from odradek.broker.groups.offsets._topic_ids import OffsetTest
 from odradek.broker.groups.offsets.group_offsets import CommittedOffset
+from odradek.client._bookkeeping import is_bookkeeping
 from odradek.log.topic_partition import TopicPartition
 
 SLICE = 500
@@ -62,7 +63,7 @@ class LagMeasurement:
 
     Groups with members come first, then the order is by name, so the same series stay from one sample to the next.
     `pause` is called after each `SLICE` of work, with no lock held. Offsets of deleted topics, which `stale_test`
-    recognizes, are left out.
+    recognizes, are left out, and so are the markers and claims of Spark's writes.
     """
 
     def __init__(
@@ -131,8 +132,9 @@ class LagMeasurement:
         is_stale = self._stale_test()
         self._tick()
         for partition, commit in committed.items():
-            if commit.value.offset >= 0 and not is_stale(partition, commit.value):
-                by_topic.setdefault(partition.topic, {})[partition] = commit.value.offset
+            value = commit.value
+            if value.offset >= 0 and not is_bookkeeping(value.metadata) and not is_stale(partition, value):
+                by_topic.setdefault(partition.topic, {})[partition] = value.offset
             self._tick()
         return by_topic
 

@@ -82,11 +82,15 @@ def as_partitions(client: ClusterClient, topics: Iterable[str]) -> list[TopicPar
 
 def committed_offsets(client: ClusterClient, group: str) -> dict[TopicPartition, int]:
     """All offsets of a group."""
+    return {partition: each.offset for partition, each in _commits(client, group).items()}
+
+
+def _commits(client: ClusterClient, group: str) -> dict[TopicPartition, group_offsets.Committed]:
     try:
         found = group_offsets.fetch_offsets(client, group)
     except ApiError as error:
         raise CommandError(f"{group}: {describe(error.code, None)}") from None
-    return {TopicPartition(*place): each.offset for place, each in found.items() if each.offset >= 0}
+    return {TopicPartition(*place): each for place, each in found.items() if each.offset >= 0}
 
 
 def end_offsets(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:

@@ -13,6 +13,7 @@ from odradek.broker.console.api.groups import _Extent, _lacks_a_lag, _total
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import ask_each
 from odradek.broker.console.api.topics import visible_topic
+from odradek.client._bookkeeping import is_bookkeeping
 from odradek.client.group_view import SHARE, views_at
 from odradek.client.share_offsets import GroupProgress, progress_at, start_offsets, total_lag
 from odradek.log.topic_partition import TopicPartition
@@ -113,7 +114,7 @@ def _committed(
             for entry in group.topics
             if entry.name == topic.name
             for each in entry.partitions
-            if each.committed_offset >= 0
+            if each.committed_offset >= 0 and not is_bookkeeping(each.metadata)
         }
     return found
 

@@ -11,9 +11,8 @@ from typing import Any
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import EARLIEST, LATEST, ask_each, offsets
-from odradek.client._lag import partitions_of, topics_read, unread
+from odradek.client._lag import offsets_and_positions, partitions_of, topics_read, unread
 from odradek.client.errors import CommandError
-from odradek.client.group_offsets import committed_offsets
 from odradek.client.group_view import GroupView, view
 from odradek.client.share_offsets import GroupProgress, Progress, progress_of, total_lag
 from odradek.log.topic_partition import TopicPartition
@@ -54,7 +53,7 @@ def lags(client: ClusterClient, question: Question) -> Any:
                 found[name] = [total_lag(progress) if progress else 0, len(progress)]
                 partial += [name] if _lacks_a_lag(progress) else []
             else:
-                committed[name] = committed_offsets(client, name)
+                _, committed[name] = offsets_and_positions(client, name)
                 topics[name] = {tp.topic for tp in committed[name]}
                 with suppress(CommandError):  # refused if a member reads a topic that the user may not describe
                     topics[name] = topics_read(view(client, name), committed[name])
@@ -80,17 +79,17 @@ def group(client: ClusterClient, question: Question) -> Any:
     try:
         found = view(client, name)
         progress = progress_of(client, name) if found.is_share else {}
-        committed = {} if found.is_share else committed_offsets(client, name)
+        committed, positions = ({}, {}) if found.is_share else offsets_and_positions(client, name)
         coordinator = client.coordinator(name).id
     except CommandError as error:
         raise Problem(HTTPStatus.FORBIDDEN, "group", str(error)) from None
     if not found.exists and not committed:
         raise Problem(HTTPStatus.NOT_FOUND, "group", "There is no such group.")
     owners = {tp: member.member_id for member in found.members for tp in member.partitions}
-    topics = topics_read(found, [*committed, *progress])
+    topics = topics_read(found, [*positions, *progress])
     extent = _Extent(client, topics)
-    behind = {} if found.is_share else extent.lags(committed, topics)
-    everything = sorted({*behind, *progress, *owners})
+    behind = {} if found.is_share else extent.lags(positions, topics)
+    everything = sorted({*committed, *behind, *progress, *owners})
     shown = everything[:_ASSIGNED_AT_MOST]
     if found.is_share:
         rows = _share_rows(found, shown, progress, extent.ends)

@@ -14,7 +14,7 @@ from odradek.cli._groups.offsets_csv import Offsets, export_warnings, source_nam
 from odradek.cli._replicas.reassignment_files import by_topic
 from odradek.cli._terminal.output import is_for_people, note, prefer, rows, say, warn
 from odradek.cli._terminal.table import escaped
-from odradek.client._lag import partitions_of, topics_read, unread
+from odradek.client._lag import offsets_and_positions, partitions_of, topics_read, unread
 from odradek.client._refusals import check_code
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -84,6 +84,7 @@ def describe_(groups: tuple[str, ...], bootstrap_server: str, members: bool, sho
     """Show the committed offset, end offset, lag and consumer of each partition. Default: all groups.
 
     The lag covers every partition of the topics that a group reads. Without a commit, all its records count.
+    The offsets in which a Spark write records its progress have no lag.
 
     A share group has a start offset instead, below which all records are finished: accepted, rejected or at their
     delivery limit. Its lag is the number of unfinished records.
@@ -338,15 +339,15 @@ def _list(client: ClusterClient, states: tuple[str, ...]) -> list[Any]:
 
 
 def _print_offsets(client: ClusterClient, group: GroupView) -> None:
-    committed = committed_offsets(client, group.group_id)
+    committed, positions = offsets_and_positions(client, group.group_id)
     owners = {partition: member for member in group.members for partition in member.partitions}
-    topics = topics_read(group, committed)
+    topics = topics_read(group, positions)
     partitions = sorted({*committed, *owners, *partitions_of(client.metadata(sorted(topics)), topics)})
     firsts, ends = list_offsets(client, partitions, EARLIEST), end_offsets(client, partitions)
     found: list[list[object]] = []
     for partition in partitions:
         offset, end, owner = committed.get(partition), ends.get(partition), owners.get(partition)
-        lag = unread(offset, firsts.get(partition), end)
+        lag = unread(positions.get(partition), firsts.get(partition), end) if partition.topic in topics else None
         who = [None, None, None] if owner is None else [owner.member_id, owner.client_host, owner.client_id]
         found.append([group.group_id, *partition, offset, end, lag, *who])
     if not group.members:
