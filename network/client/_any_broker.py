@@ -108,9 +108,11 @@ class AnyBroker:
         raise ConnectionFailed("the client is closed")
 
     def _start(self, broker: BrokerAddress, deadline_ms: int) -> _Probe:
-        probe = _Probe(broker)
-        threading.Thread(target=self._run, args=(probe, deadline_ms), name=f"probe-{broker}", daemon=True).start()
-        self._running[_key(broker)] = probe
+        probe = self._running[_key(broker)] = _Probe(broker)
+        try:
+            threading.Thread(target=self._run, args=(probe, deadline_ms), name=f"probe-{broker}", daemon=True).start()
+        except RuntimeError:  # Python 3.12 starts no thread while the program exits
+            self._run(probe, deadline_ms)
         return probe
 
     def _run(self, probe: _Probe, deadline_ms: int) -> None:
