@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from pyspark.sql.utils import to_str
+
 from odradek.spark_jobs._pyspark.patching import Call
 
 FORMAT = "odradek"
@@ -41,9 +43,12 @@ class Builder:
         return found
 
     def all_options(self) -> dict[str, str]:
-        """After the call, which has stored its arguments."""
-        pairs = items(self.setting("extraOptions").toList())
-        return {pair.productElement(0): pair.productElement(1) for pair in pairs}
+        """Those that are set, by their lower-cased names."""
+        pairs = [
+            (pair.productElement(0), pair.productElement(1)) for pair in items(self.setting("extraOptions").toList())
+        ]
+        found = {name.lower(): value for name, value in [*pairs, *self._call.extra_keywords().items()]}
+        return {name: str(to_str(value)) for name, value in found.items() if value is not None}
 
 
 def items(sequence: Any) -> list[Any]:

@@ -30,6 +30,10 @@ class Call:
         given = dict(zip(_parameters(self.function), self.arguments, strict=False)) | self.keywords
         return next((value for each, value in given.items() if each.lower() == name.lower()), None)
 
+    def extra_keywords(self) -> dict[str, Any]:
+        """Those that the function collects, as in `**options`."""
+        return {name: value for name, value in self.keywords.items() if name not in _parameters(self.function)}
+
 
 @functools.cache
 def _parameters(function: Callable[..., Any]) -> list[str]:

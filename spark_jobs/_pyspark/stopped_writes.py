@@ -1,7 +1,7 @@
 """Aborts an effectively-once write for which Spark has called neither `commit` nor `abort`.
 
 `query.stop()` interrupts the query's thread. If that thread is just starting the Python process for the commit, it can
-then start none for the abort either.
+then start none for the abort either. The same holds when the JVM ends, by itself or with its program.
 """
 
 from __future__ import annotations
@@ -10,26 +10,26 @@ import atexit
 import contextlib
 import functools
 import os
-import shutil
-import tempfile
 import threading
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
 
 from pyspark.errors import StreamingQueryException
 from pyspark.sql.readwriter import DataFrameWriter
+from pyspark.sql.streaming.query import StreamingQuery, StreamingQueryManager
 from pyspark.sql.streaming.readwriter import DataStreamWriter
 
 from odradek.spark_jobs._pyspark.builders import FORMAT, Builder
 from odradek.spark_jobs._pyspark.patching import Call, Patch
-from odradek.spark_jobs._settings.write_options import WriteOptions
-from odradek.spark_jobs._writing.unfinished import RECORD_OPTION, Unfinished, new_token
+from odradek.spark_jobs._writing.runs import SPECULATION, is_speculative, warn_of_speculation
 
-_PATCH = Patch("stopped writes", "A query that is stopped just before its commit may leave transactions open.")
+if TYPE_CHECKING:
+    from odradek.spark_jobs._pyspark.program import Program, Run
+
+_PATCH = Patch("stopped writes", "A query that is stopped, or a program that ends, may leave transactions open.")
 _DELIVERY = "odradek.delivery"
-_EXIT_S = 30
-_watchers: dict[threading.Thread, Any] = {}
-"""Each with its query."""
+_programs: dict[int, Program] = {}
+"""By process id, so that a forked child leaves its parent's writes alone."""
 
 
 @functools.cache
@@ -37,70 +37,71 @@ def abort_stopped_writes() -> None:
     """Apply to the classic PySpark writers of this process."""
     _PATCH.wrap(DataFrameWriter, "save", _watched_batch)
     _PATCH.wrap(DataStreamWriter, "start", _watched_stream)
+    _PATCH.wrap(StreamingQuery, "awaitTermination", _held)
+    _PATCH.wrap(StreamingQuery, "processAllAvailable", _held)
+    _PATCH.wrap(StreamingQueryManager, "awaitAnyTermination", _held)
+    atexit.register(_exit)  # now, so that the handlers which the program adds later run before it
 
 
 def _watched_batch(call: Call) -> Iterator[None]:
-    writer = Builder(call)
-    record = _record_for(writer)
+    run = _begin(call)
     yield
-    if record is not None and record.tokens():
-        _abort(record, writer.all_options())
+    if run is not None:
+        run.end()
+        run.wait()
+        _hold()
 
 
 def _watched_stream(call: Call) -> Iterator[None]:
-    writer = Builder(call)
-    record = _record_for(writer)
+    run = _begin(call)
     yield
-    if record is not None and call.result is not None:
-        arguments = call.result, record, writer.all_options()
-        watcher = threading.Thread(target=_watch, args=arguments, name="odradek-stopped-writes", daemon=True)
-        _watchers[watcher] = call.result
-        watcher.start()
+    if run is not None and call.result is None:
+        run.end()
+    elif run is not None:
+        threading.Thread(target=_watch, args=(call.result, run), name="odradek-stopped-writes", daemon=True).start()
 
 
-def _record_for(writer: Builder) -> Unfinished | None:
-    """Give a run that writes effectively once a record of its own."""
+def _held(_: Call) -> Iterator[None]:
+    yield
+    _hold()
+
+
+def _hold() -> None:
+    """The abort after SIGTERM fails the write, which the program must not take for a failure of its own."""
+    if (program := _programs.get(os.getpid())) is not None:
+        program.sigterm.hold()
+
+
+def _exit() -> None:
+    if (program := _programs.get(os.getpid())) is not None:
+        program.exit()
+
+
+def _begin(call: Call) -> Run | None:
+    """Give a run that writes effectively once a record of its own. Its abort will need nothing from the JVM."""
+    writer = Builder(call)
     if writer.format() != FORMAT or writer.options(_DELIVERY).get(_DELIVERY, "").strip().lower() != "effectively-once":
         return None
-    stem = os.path.join(_directory(), new_token())
-    writer.python.option(RECORD_OPTION, stem)
-    return Unfinished(stem)
+    from pyspark import SparkFiles
+
+    from odradek.spark_jobs._pyspark.program import Program
+
+    if is_speculative(writer.python._spark.sparkContext.getConf().get(SPECULATION)):
+        warn_of_speculation()
+    run = _programs.setdefault(os.getpid(), Program()).begin(writer.all_options(), SparkFiles.getRootDirectory())
+    writer.python.options(**run.internal_options)
+    return run
 
 
-def _watch(query: Any, record: Unfinished, options: Mapping[str, str]) -> None:
+def _watch(query: Any, run: Run) -> None:
     from py4j.protocol import Py4JError
 
-    # Without the JVM nothing is known about the query, as after a killed driver.
-    with _PATCH.guard(), contextlib.suppress(Py4JError, ConnectionError):
-        with contextlib.suppress(StreamingQueryException):
-            query.awaitTermination()
-        if record.tokens():
-            _abort(record, options)
-    del _watchers[threading.current_thread()]
-
-
-def _abort(record: Unfinished, options: Mapping[str, str]) -> None:
-    from odradek.spark_jobs._writing.aborting import abort_write
-
-    tokens = record.tokens()
-    abort_write(WriteOptions.parse({name: text for name, text in options.items() if name != RECORD_OPTION}), tokens)
-    record.remove(tokens)
-
-
-@functools.cache
-def _directory() -> str:
-    """Spark's own scratch directory would vanish with `spark.stop()`."""
-    directory = tempfile.mkdtemp(prefix="odradek-writes-")
-    atexit.register(_finish, directory, os.getpid())
-    return directory
-
-
-def _finish(directory: str, owner: int) -> None:
-    """A program usually ends right after its query."""
-    if os.getpid() != owner:
-        return
-    for watcher, query in _watchers.copy().items():
-        with _PATCH.guard():
-            if not query.isActive:
-                watcher.join(_EXIT_S)
-    shutil.rmtree(directory, ignore_errors=True)
+    with _PATCH.guard():
+        # One broken connection does not prove that the JVM is lost, so `isActive` must fail too.
+        with contextlib.suppress(Py4JError, ConnectionError):
+            while True:
+                with contextlib.suppress(StreamingQueryException, Py4JError, ConnectionError):
+                    query.awaitTermination()
+                if not query.isActive:
+                    break
+        run.end()

@@ -8,11 +8,12 @@ the job group, and each run of a stream is a group. Outside a task, the process 
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import os
 import sys
 from dataclasses import dataclass
 from pathlib import Path
+
+from odradek.spark_jobs._settings.scratch import scratch_file
 
 _reached: set[str] = set()
 
@@ -42,8 +43,6 @@ class Contact:
         # Every task has imported PySpark, whereas a command may run where it is not installed.
         tasks = getattr(sys.modules.get("pyspark"), "TaskContext", None)
         task = None if tasks is None else tasks.get()
-        directory = os.environ.get("SPARK_LOCAL_DIRS", "").partition(",")[0]
-        if task is None or not directory:
+        if task is None:
             return None
-        name = ascii((self.servers, task.getLocalProperty("spark.jobGroup.id")))
-        return Path(directory, f"odradek-reached-{hashlib.sha256(name.encode()).hexdigest()}")
+        return scratch_file("reached", self.servers, task.getLocalProperty("spark.jobGroup.id"))

@@ -7,6 +7,8 @@ refuses once a newer run has the transactional id. InitProducerId would fence th
 EndTxn does not stop a task that still runs, and Spark calls `abort` before it has killed the tasks. So the driver first
 publishes a tombstone, a transactional id that is named after the token. A task sends only under a lease, which it gets
 by finding no tombstone. When the leases have expired, no task can open a transaction that the driver does not see.
+
+A killed driver aborts nothing. The next run's tasks take over their own ids, and `fence_surplus` takes over the rest.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ import contextlib
 import functools
 import json
 import logging
+import re
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any
 
@@ -26,6 +29,7 @@ from odradek.network.client.group_offsets import fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
+from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -40,6 +44,8 @@ PREFIX = "odradek-"
 LEASE_MS = 500
 GRACE_MS = 2 * LEASE_MS
 """The driver's wait after the tombstone. It also lets a request arrive that was sent at the end of a lease."""
+FAILOVER_MS = 60_000
+"""How long an abort waits for a dead coordinator's successor, which comes only after the broker's session timeout."""
 _REQUEST_MS = 3_000
 _RETRY_MS = 200
 _FENCED = ErrorCode.PRODUCER_FENCED
@@ -56,8 +62,10 @@ class WriteAbortedError(TransactionError):
     """The driver has given up the write to which a task belongs."""
 
 
-def _tombstone(token: str) -> str:
-    return f"{PREFIX}aborted:{token}"
+def _tombstones(token: str, write_id: str | None) -> list[str]:
+    """ACLs may cover only one of these. A task looks for the first that it may, and the driver publishes all it may."""
+    own = [] if write_id is None else [f"{PREFIX}{write_id}-aborted:{token}"]
+    return [*own, f"{PREFIX}aborted:{token}"]
 
 
 def _claims(transactional_id: str) -> str:
@@ -72,10 +80,17 @@ class ClaimedTransaction(Transaction):
     """
 
     def __init__(
-        self, client: ClusterClient, clock: Clock, transactional_id: str, max_block_ms: int, token: str
+        self,
+        client: ClusterClient,
+        clock: Clock,
+        transactional_id: str,
+        max_block_ms: int,
+        token: str,
+        write_id: str | None = None,
     ) -> None:
         super().__init__(client, clock, transactional_id, max_block_ms)
         self._token: str | None = token
+        self._tombstones = _tombstones(token, write_id)
         self._lease_end_ms = clock.monotonic_ms()
 
     def begin(self, timeout_ms: int) -> None:
@@ -107,22 +122,26 @@ class ClaimedTransaction(Transaction):
         now = self._clock.monotonic_ms()
         if self._token is None or now < self._lease_end_ms:
             return
-        name = _tombstone(self._token)
-        codes = self._try(
-            DescribeTransactionsRequest(transactional_ids=[name]),
-            (name, TRANSACTION_COORDINATOR),
-            lambda found: {each.error_code for each in found.transaction_states},
-        )
+        while (codes := self._look_for(self._tombstones[0])) & _DENIED and len(self._tombstones) > 1:
+            del self._tombstones[0]
+        self._note_refusal(codes)
         if ErrorCode.NONE in codes:
             raise WriteAbortedError(f"{self.transactional_id}: the write has failed or was stopped")
         self._lease_end_ms = now + LEASE_MS
+
+    def _look_for(self, tombstone: str) -> set[int]:
+        return self._try(
+            DescribeTransactionsRequest(transactional_ids=[tombstone]),
+            (tombstone, TRANSACTION_COORDINATOR),
+            lambda found: {each.error_code for each in found.transaction_states},
+        )
 
     def _check_epoch(self) -> None:
         """An offset commit is not fenced, so a replaced attempt would overwrite its successor's claim."""
         if self._token is None:
             return
         name, own = self.transactional_id, (self.producer_id, self.producer_epoch)
-        self._try(
+        codes = self._try(
             DescribeTransactionsRequest(transactional_ids=[name]),
             (name, TRANSACTION_COORDINATOR),
             lambda found: {
@@ -130,6 +149,7 @@ class ClaimedTransaction(Transaction):
                 for each in found.transaction_states
             },
         )
+        self._note_refusal(codes)
 
     def _claim(self, topic: str) -> None:
         if self._token is None:
@@ -137,85 +157,150 @@ class ClaimedTransaction(Transaction):
         claim = json.dumps({"token": self._token, "producer": [self.producer_id, self.producer_epoch]})
         entry = OffsetCommitRequestPartition(partition_index=0, committed_offset=0, committed_metadata=claim)
         group, topics = _claims(self.transactional_id), [OffsetCommitRequestTopic(name=topic, partitions=[entry])]
-        self._try(
+        codes = self._try(
             OffsetCommitRequest(group_id=group, generation_id_or_member_epoch=-1, topics=topics),
             (group, GROUP_COORDINATOR),
             lambda found: {each.error_code for topic in found.topics for each in topic.partitions},
         )
+        self._note_refusal(codes)
 
     def _try(self, request: Request, coordinator: tuple[str, int], codes: Callable[[Any], set[int]]) -> set[int]:
-        """The codes of the response. A refusal ends the use of the token, because the write itself can do without."""
+        """The codes of the response, or that of a refusal."""
         final = {*_DENIED, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND}
         try:
-            found = codes(self._ask(request, lambda response: codes(response) - final, None, coordinator))
+            return codes(self._ask(request, lambda response: codes(response) - final, None, coordinator))
         except UnsupportedVersion:
-            found = {ErrorCode.UNSUPPORTED_VERSION}
+            return {ErrorCode.UNSUPPORTED_VERSION}
         except ApiError as error:
             if error.code not in _DENIED:
                 raise
-            found = {error.code}
-        if refusals := found - {ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND}:
+            return {error.code}
+
+    def _note_refusal(self, codes: set[int]) -> None:
+        """A refusal ends the use of the token, because the write itself can do without."""
+        if refusals := codes - {ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND}:
             self._token = None
             _warn_of_refusal(ErrorCode.of(min(refusals)).name)
-        return found
 
 
 @functools.cache
 def _warn_of_refusal(reason: str) -> None:
     logger.warning(
         "a failed write may leave transactions open (%s); aborting them needs Kafka 3.0 or newer, and ACLs for all "
-        "transactional ids and groups with the prefix %s",
+        "transactional ids and groups with the prefix %s, or for a batch job %sWRITE_ID",
         reason,
+        PREFIX,
         PREFIX,
     )
 
 
-def abort_claimed(client: ClusterClient, clock: Clock, tokens: Collection[str], timeout_ms: int) -> None:
-    """On the driver: stop the tasks of these writes, and abort the transactions that they have open.
+class _Tombstone(Transaction):
+    def publish(self) -> bool:
+        """Returns whether the ACLs allow it."""
+        request = InitProducerIdRequest(
+            transactional_id=self.transactional_id, transaction_timeout_ms=GRACE_MS, producer_id=-1, producer_epoch=-1
+        )
+        try:
+            return not self._ask(request, lambda found: {found.error_code} - _DENIED).error_code
+        except ApiError as error:
+            if error.code not in _DENIED:
+                raise
+            return False
 
-    Raises TransactionError, ApiError or OSError if that is refused, or is not complete after about `timeout_ms`.
-    """
-    for token in tokens:
-        Transaction(client, clock, _tombstone(token), timeout_ms).begin(GRACE_MS)
-    pause(clock, GRACE_MS)
-    deadline = clock.monotonic_ms() + timeout_ms
-    while failures := _sweep(client, clock, tokens):
-        if clock.monotonic_ms() >= deadline:
-            raise failures[0]
-        pause(clock, _RETRY_MS)
 
+class _Pass:
+    """One attempt at a job with many steps, none of which keeps the others from running."""
 
-def _sweep(client: ClusterClient, clock: Clock, tokens: Collection[str]) -> list[Exception]:
-    """Returns the failures that may pass. None of them keeps another transaction open."""
-    failures: list[Exception] = []
+    def __init__(self, client: ClusterClient) -> None:
+        self._client = client
+        self.failures: list[Exception] = []
 
     @contextlib.contextmanager
-    def noting() -> Iterator[None]:
+    def step(self) -> Iterator[None]:
         try:
             yield
         except TransactionFencedError:
             pass  # it was committed, or a newer run has the id
         except (TransactionError, ApiError, OSError) as error:
-            if not (isinstance(error, ApiError) and error.code in _DENIED):  # the group of another user's write
-                failures.append(error)
+            self.failures.append(error)
 
-    names: list[str] = []
-    with noting():
-        for broker_id in client.metadata([], _REQUEST_MS).brokers:
-            with noting():
-                names += open_transactions(client, broker_id, PREFIX, _REQUEST_MS)
-    for name in names:
-        with noting():
-            for producer in _claimants(client, name, tokens):
-                transaction = Transaction(client, clock, name, _REQUEST_MS)
-                transaction.resume(*producer)
-                with noting():
-                    transaction.end(committed=False)
-    return failures
+    def open_transactions(self, prefix: str) -> list[str]:
+        names: list[str] = []
+        with self.step():
+            for broker_id in self._client.metadata([], _REQUEST_MS).brokers:
+                with self.step():
+                    names += open_transactions(self._client, broker_id, prefix, _REQUEST_MS)
+        return names
+
+
+def _repeat(client: ClusterClient, clock: Clock, job: Callable[[_Pass], None], limit_ms: int, outage_ms: int) -> None:
+    """Until a pass has no failure. Raises one after `limit_ms`, or OSError if no broker responds for `outage_ms`."""
+    deadline = clock.monotonic_ms() + limit_ms
+    while True:
+        job(attempt := _Pass(client))
+        if not attempt.failures:
+            return
+        if clock.monotonic_ms() >= deadline:
+            raise attempt.failures[0]
+        client.metadata([], outage_ms)
+        pause(clock, _RETRY_MS)
+
+
+def abort_claimed(
+    client: ClusterClient, clock: Clock, tokens: Collection[str], timeout_ms: int, write_id: str | None = None
+) -> None:
+    """On the driver: stop the tasks of these writes, and abort the transactions that they have open.
+
+    Raises TransactionError, ApiError or OSError if that is refused, if no broker responds for `timeout_ms`, or if a
+    coordinator is missing for `FAILOVER_MS`.
+    """
+    published: dict[str, bool] = {}
+
+    def publish(attempt: _Pass) -> None:
+        for name in {name for token in tokens for name in _tombstones(token, write_id)} - published.keys():
+            with attempt.step():
+                published[name] = _Tombstone(client, clock, name, _REQUEST_MS).publish()
+
+    def sweep(attempt: _Pass) -> None:
+        for name in attempt.open_transactions(PREFIX):
+            with attempt.step():
+                for producer in _claimants(client, name, tokens):
+                    transaction = Transaction(client, clock, name, _REQUEST_MS)
+                    transaction.resume(*producer)
+                    with attempt.step():
+                        transaction.end(committed=False)
+
+    _repeat(client, clock, publish, FAILOVER_MS, timeout_ms)
+    if not any(published.values()):
+        raise TransactionError(f"not authorized to use the transactional id {min(published)}")
+    pause(clock, GRACE_MS)
+    _repeat(client, clock, sweep, FAILOVER_MS, timeout_ms)
+
+
+def fence_surplus(client: ClusterClient, clock: Clock, write: str, tasks: int) -> None:
+    """On the driver: abort the open transactions of an earlier run's tasks beyond the number that this run has.
+
+    Raises TransactionError, ApiError, UnsupportedVersion or OSError within seconds, because a batch waits for this.
+    """
+    task_id = re.compile(rf"{re.escape(write)}-(0|[1-9][0-9]*)")
+
+    def fence(attempt: _Pass) -> None:
+        for name in attempt.open_transactions(write):
+            if (found := task_id.fullmatch(name)) and int(found[1]) >= tasks:
+                with attempt.step():
+                    Transaction(client, clock, name, _REQUEST_MS).begin(GRACE_MS)
+
+    _repeat(client, clock, fence, _REQUEST_MS, _REQUEST_MS)
 
 
 def _claimants(client: ClusterClient, transactional_id: str, tokens: Collection[str]) -> Iterator[list[int]]:
     """Producer ids and epochs. The group has a claim for each topic with which a task has ever begun."""
-    for stored in fetch_offsets(client, _claims(transactional_id), timeout_ms=_REQUEST_MS).values():
+    try:
+        claims = fetch_offsets(client, _claims(transactional_id), timeout_ms=_REQUEST_MS)
+    except ApiError as error:
+        if error.code not in _DENIED:
+            raise
+        return  # the group of another user's write
+    for stored in claims.values():
         if stored.metadata and (claim := json.loads(stored.metadata))["token"] in tokens:
             yield claim["producer"]

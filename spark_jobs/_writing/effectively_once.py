@@ -18,7 +18,9 @@ before it commits the first transaction.
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
+import logging
 import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -34,10 +36,13 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs._settings.options import Partition
 from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs._writing.claims import ClaimedTransaction
+from odradek.spark_jobs._writing.runs import BESIDE_STREAM
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Slices
 from odradek.timer.clock import Clock, pause
 from odradek.timer.plurals import counted
+
+logger = logging.getLogger("spark_jobs.producer")
 
 QUERY_ID = "sql.streaming.queryId"
 BATCH_ID = "streaming.sql.batchId"
@@ -47,10 +52,11 @@ _SHIFT = np.uint64(29)
 _CURE = "rerun the query with the same options and plan as in its last run"
 _CONNECT_TAG = "SparkConnect_OperationTag"
 _MICRO_BATCH = "cached_remote_relation"
-_CONNECT_CURE = (
-    "In foreachBatch under Spark Connect, set odradek.batch.id to the batch id and odradek.write.id to a name for the "
-    "query's checkpoint"
+_NUMBER_CURE = (
+    "Spark does not tell a write in foreachBatch its batch under Spark Connect or in another thread: there, set "
+    "odradek.batch.id to the batch id and odradek.write.id to a name that is unique to the write and the checkpoint"
 )
+_OWN_ID_CURE = "give this write its own odradek.write.id"
 
 
 class ReplayError(Exception):
@@ -69,10 +75,24 @@ class Marker:
     records: int = 0
     checksum: int = 0
     tasks: int = 0
+    """Only the driver's marker has any."""
+    topic_option: str | None = None
+    """Of a task's write: empty if the rows name their topics, and None if an earlier release has written the marker."""
 
     def text(self) -> str:
-        """As metadata of an offset."""
-        return json.dumps({"records": self.records, "checksum": self.checksum, "tasks": self.tasks})
+        """As metadata of an offset, which `odradek.client._bookkeeping` must recognize.
+
+        Earlier releases fail on a fourth key but ignore a task's `tasks`, so that is where the topic option goes.
+        """
+        tasks = self.tasks if self.topic_option is None else {"topic": self.topic_option}
+        return json.dumps({"records": self.records, "checksum": self.checksum, "tasks": tasks})
+
+
+def _parsed(topic: str, stored: Committed) -> Marker:
+    fields = json.loads(stored.metadata)
+    if isinstance(fields.get("tasks"), dict):
+        fields["topic_option"] = fields.pop("tasks")["topic"]
+    return Marker(stored.offset - 1, topic, **fields)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +104,10 @@ class Place:
     task: int
     is_ambiguous: bool = False
     """A write through Spark Connect without `odradek.batch.id`: it may be a repeated job or the next micro-batch."""
+    is_beside_stream: bool = False
+    """The same doubt about a write from a thread without a batch number, while a stream is active."""
+    is_sink: bool = False
+    """A stream's own sink, which is the only write of its batch."""
 
     @property
     def transactional_id(self) -> str:
@@ -101,27 +125,28 @@ class Prepared:
     topic: str | None = None
 
 
-def place_of(options: WriteOptions, context: Any) -> Place:
+def place_of(options: WriteOptions, context: Any, *, is_sink: bool = False) -> Place:
     """The place of the task that Spark runs here. Raises ReplayError where nothing names the write."""
     query = context.getLocalProperty(QUERY_ID)
     name = options.write_id
     if query is None and name is None:
         raise ReplayError(
             "odradek.delivery=effectively-once needs odradek.write.id outside a streaming query; reuse an id only to "
-            f"retry the same write. {_CONNECT_CURE}"
+            f"retry the same write. {_NUMBER_CURE}"
         )
     write = "-".join(part for part in ("odradek", query, name) if part is not None)
     if options.batch_id is not None:
         return Place(write, options.batch_id, context.partitionId())
     if query is not None:
-        return Place(write, int(context.getLocalProperty(BATCH_ID)), context.partitionId())
+        return Place(write, int(context.getLocalProperty(BATCH_ID)), context.partitionId(), is_sink=is_sink)
     is_connect = _CONNECT_TAG in (context.getLocalProperty("spark.job.tags") or "")
     # The call site is the abbreviated plan, so a micro-batch shows in it only below a shallow one.
     if is_connect and _MICRO_BATCH in (context.getLocalProperty("callSite.long") or ""):
         raise ReplayError(
-            f"odradek.delivery=effectively-once needs a batch id, but this batch has none. {_CONNECT_CURE}"
+            f"odradek.delivery=effectively-once needs a batch id, but this batch has none. {_NUMBER_CURE}"
         )
-    return Place(write, 0, context.partitionId(), is_ambiguous=is_connect)
+    is_beside_stream = bool(context.getLocalProperty(BESIDE_STREAM))
+    return Place(write, 0, context.partitionId(), is_ambiguous=is_connect, is_beside_stream=is_beside_stream)
 
 
 class Rows:
@@ -147,27 +172,60 @@ class Rows:
         self.checksum = (self.checksum + int((found * _MIX).sum(dtype=np.uint64))) & (2**63 - 1)
 
     def check(self, marker: Marker, place: Place, *, content: bool) -> None:
-        """Raise ReplayError unless these are the rows that the marker tells of."""
+        """Raise ReplayError unless these are the rows that the marker tells of.
+
+        Equal checksums prove that. Without `content`, equal counts suffice unless something points to another write.
+        """
         what = f"task {place.task} of batch {place.batch} ({place.write})"
-        if place.is_ambiguous and not (content and (self.records, self.checksum) == (marker.records, marker.checksum)):
+        is_same = (self.records, self.checksum) == (marker.records, marker.checksum)
+        may_be_new = f"{what} was already committed, and these rows may be new ones. {_NUMBER_CURE}"
+        if place.is_ambiguous and not (content and is_same):
+            raise ReplayError(f"{may_be_new}. To repeat a batch job outside foreachBatch, set odradek.batch.id to 0")
+        if is_same:
+            return
+        if place.is_beside_stream:
+            raise ReplayError(may_be_new)
+        if marker.topic_option not in (None, self._topic or ""):
             raise ReplayError(
-                f"{what} was already committed, and these rows may be new ones. {_CONNECT_CURE}. To repeat a batch "
-                "job, set odradek.batch.id to 0"
+                f"{what} was committed to {_target(marker.topic_option)}, but these rows are for "
+                f"{_target(self._topic)}. Another write has used the same name, perhaps in the same batch or from a "
+                f"copy of the checkpoint, or the option topic was changed; {_OWN_ID_CURE}"
             )
         if self.records != marker.records:
             raise ReplayError(
                 f"{what} was committed with {counted(marker.records, 'record')} but replayed with "
-                f"{self.records}; {_CURE}"
+                f"{self.records}. If these are new rows, {_OWN_ID_CURE}; otherwise {_CURE}"
             )
-        if content and self.checksum != marker.checksum:
-            raise ReplayError(
-                f"{what} was committed and is replayed with different rows; {_CURE}. If its rows differ from run to "
-                "run (uuid(), rand()), set odradek.replay.check=count to compare only the row count"
+        if not content:
+            return
+        # Anywhere else, these may be the rows of a second write, which `count` would drop.
+        if place.is_sink and self._topic == (marker.topic_option or marker.topic):
+            cure = (
+                f"If its rows differ from run to run (uuid(), rand()), set odradek.replay.check=count to compare only "
+                f"the row count; otherwise {_CURE}"
             )
+        else:
+            cure = f"If these are new rows, {_OWN_ID_CURE}; otherwise {_CURE}"
+        raise ReplayError(f"{what} was committed and is replayed with different rows. {cure}")
 
 
-def last_marker(client: ClusterClient, clock: Clock, options: WriteOptions, group: str) -> Marker | None:
-    """The newest marker that is committed under a group, once no transaction is about to change it.
+def _target(topic_option: str | None) -> str:
+    return f"topic {topic_option}" if topic_option else "the topics of the column 'topic'"
+
+
+def _collision(group: str) -> str:
+    """A task's group has the name of the driver's group of another write, such as `export` and `export-1`."""
+    write, _, task = group.rpartition("-")
+    return (
+        f"the writes {write} and {group} collide, because task {task} of the first and the driver of the second both "
+        f"use the group {group}; choose an odradek.write.id that is not another one plus a hyphen and a number"
+    )
+
+
+def last_marker(
+    client: ClusterClient, clock: Clock, options: WriteOptions, group: str, *, stable: bool = True
+) -> Marker | None:
+    """The newest marker that is committed under a group; if `stable`, once no transaction is about to change it.
 
     Raises ApiError, also when that lasts longer than kafka.max.block.ms, and OSError.
     """
@@ -175,7 +233,7 @@ def last_marker(client: ClusterClient, clock: Clock, options: WriteOptions, grou
     while True:
         places: dict[Partition, Committed] = {}
         try:
-            places = fetch_offsets(client, group, stable=True)
+            places = fetch_offsets(client, group, stable=stable)
             wrong = {each.error for each in places.values()} - {ErrorCode.NONE}
         except ApiError as error:
             wrong = {error.code}
@@ -187,12 +245,8 @@ def last_marker(client: ClusterClient, clock: Clock, options: WriteOptions, grou
         waited_ms = clock.monotonic_ms() - deadline + options.coordinator_timeout_ms
         client.waits.note(f"the commit markers of group {group}", code.name, waited_ms)
         pause(clock, _BACKOFF_MS)
-    found = [
-        Marker(each.offset - 1, topic, **json.loads(each.metadata))
-        for (topic, _), each in places.items()
-        if each.offset >= 0 and each.metadata
-    ]
-    return max(found, key=lambda marker: marker.batch, default=None)
+    found = [_parsed(topic, each) for (topic, _), each in places.items() if each.offset >= 0 and each.metadata]
+    return max(found, key=lambda marker: (marker.batch, not marker.tasks), default=None)
 
 
 def begin(
@@ -200,17 +254,21 @@ def begin(
 ) -> tuple[Transaction, Marker | None]:
     """Take over a task's transactional id, and what it has committed under it.
 
-    With the write's `token`, the driver can abort the transaction. Raises ReplayError when a later batch was committed.
+    With the write's `token`, the driver can abort the transaction. Raises ReplayError when a later batch was committed,
+    or when the group holds the marker of another write.
     """
     arguments = client, clock, place.transactional_id, options.coordinator_timeout_ms
-    transaction = Transaction(*arguments) if token is None else ClaimedTransaction(*arguments, token)
+    transaction = Transaction(*arguments) if token is None else ClaimedTransaction(*arguments, token, options.write_id)
     transaction.begin(options.transaction_timeout_ms)
     marker = last_marker(client, clock, options, place.transactional_id)
+    if marker is not None and marker.tasks and marker.batch >= place.batch:
+        raise ReplayError(_collision(place.transactional_id))
     if marker is not None and marker.batch > place.batch:
+        where = f" to topic {marker.topic_option}" if marker.topic_option else ""
         raise ReplayError(
             f"cannot write batch {place.batch}: group {place.transactional_id} shows that batch {marker.batch} is "
-            "already written. Either the checkpoint was rolled back or the query is running twice. Delete the group "
-            "to write again"
+            f"already written{where}. The checkpoint was rolled back, or a copy of it has run, or another write has "
+            f"the same name. To write this batch and the later ones anyway, {_OWN_ID_CURE}"
         )
     return transaction, marker
 
@@ -234,7 +292,7 @@ def commit(client: ClusterClient, clock: Clock, options: WriteOptions, tasks: Se
     if not prepared:
         return
     first = prepared[0]
-    known = last_marker(client, clock, options, first.place.write)
+    known = last_marker(client, clock, options, first.place.write, stable=False)  # no transaction writes it
     before = 0 if known is None else known.tasks
     try:
         for number in range(len(tasks), before):
@@ -245,7 +303,9 @@ def commit(client: ClusterClient, clock: Clock, options: WriteOptions, tasks: Se
                     f"batch {place.batch} ({place.write}) is replayed in {counted(len(tasks), 'task')}, "
                     f"but task {number} of {before} was already committed; {_CURE}"
                 )
-        if before != len(tasks):
+        if known is not None and not known.tasks:  # a task's marker, which must stay
+            _warn_of_collision(first.place.write)
+        elif before != len(tasks):
             assert first.topic is not None
             write_down(client, first.place.write, Marker(first.place.batch, first.topic, tasks=len(tasks)))
     except BaseException:
@@ -253,6 +313,11 @@ def commit(client: ClusterClient, clock: Clock, options: WriteOptions, tasks: Se
         raise
     for task in prepared:
         _resumed(client, clock, options, task).end(committed=True)
+
+
+@functools.cache
+def _warn_of_collision(group: str) -> None:
+    logger.warning("%s", _collision(group))
 
 
 def abort(client: ClusterClient, clock: Clock, options: WriteOptions, tasks: Sequence[Prepared]) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
@@ -28,12 +28,13 @@ from odradek.spark_jobs._kept_clients import clients
 from odradek.spark_jobs._settings.contact import Contact
 from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs._writing import effectively_once as once
-from odradek.spark_jobs._writing.aborting import abort_write
+from odradek.spark_jobs._writing.aborting import abort_earlier_run, abort_write
 from odradek.spark_jobs._writing.columns import check_rows
 from odradek.spark_jobs._writing.effectively_once import Marker, Place, Prepared
 from odradek.spark_jobs._writing.outages import can_abort, greet, look_up, warn_of_open_transactions
 from odradek.spark_jobs._writing.producer import Producer, _ContinuingProducer
-from odradek.spark_jobs._writing.unfinished import RECORD_OPTION, Unfinished, new_token
+from odradek.spark_jobs._writing.runs import is_first_batch, run_of, warn_of_speculation_in_task
+from odradek.spark_jobs._writing.unfinished import ENDED_OPTION, RECORD_OPTION, Unfinished, new_token
 from odradek.spark_jobs.compat import DataSourceArrowWriter, DataSourceStreamArrowWriter, WriterCommitMessage
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Columns, Headers, RowError, Slices, encode_batches
@@ -58,6 +59,8 @@ class Written(WriterCommitMessage):
     bytes: int
     prepared: Prepared | None = None
     token: str | None = None
+    run: str | None = None
+    """Tells a query's restarts apart."""
 
 
 def check_schema(schema: StructType, options: WriteOptions) -> None:
@@ -71,7 +74,8 @@ class _Write:
     def __init__(self, options: Mapping[str, str], schema: StructType) -> None:
         given = {name.lower(): value for name, value in options.items()}
         self._unfinished = Unfinished.of(given, schema.simpleString())
-        given.pop(RECORD_OPTION, None)
+        self._is_patched = given.pop(RECORD_OPTION, None) is not None
+        given.pop(ENDED_OPTION, None)
         self._options = WriteOptions.parse(given)
         check_schema(schema, self._options)
         self.token = new_token()
@@ -82,8 +86,10 @@ class _Write:
             self._unfinished.add(self.token)
         return vars(self)
 
-    def run_task(self, batches: Iterator[pa.RecordBatch]) -> Written:
-        return write_batches(self._options, batches, self.token)
+    def run_task(self, batches: Iterator[pa.RecordBatch], *, is_sink: bool) -> Written:
+        if self._options.effectively_once and not self._is_patched:  # the patch warns on the driver
+            warn_of_speculation_in_task(TaskContext.get())
+        return write_batches(self._options, batches, self.token, is_sink=is_sink)
 
     def commit(self, messages: list[WriterCommitMessage | None]) -> None:
         prepared, tokens = _reported(messages)
@@ -93,7 +99,17 @@ class _Write:
                 look_up(self._options, client)
                 once.commit(client, SystemClock(), self._options, prepared)
         self._unfinished.remove(tokens)
+        if prepared:
+            self._end_earlier_run(prepared, messages[0])
         freeze_imports()
+
+    def _end_earlier_run(self, prepared: list[Prepared], message: WriterCommitMessage | None) -> None:
+        """This follows the commit, which fails in a run that a newer one has replaced."""
+        assert isinstance(message, Written)
+        place = prepared[0].place
+        if is_first_batch(self._options.bootstrap_servers, place.write, message.run, place.batch):
+            with _client(self._options) as client:
+                abort_earlier_run(client, place.write, len(prepared))
 
     def abort(self, messages: list[WriterCommitMessage | None], token: str | None) -> None:
         """`token` is that of the tasks' writer, if it is known."""
@@ -122,7 +138,7 @@ class OdradekWriter(DataSourceArrowWriter):
         self._write = _Write(options, schema)
 
     def write(self, iterator: Iterator[pa.RecordBatch]) -> WriterCommitMessage:
-        return self._write.run_task(iterator)
+        return self._write.run_task(iterator, is_sink=False)
 
     def commit(self, messages: list[WriterCommitMessage | None]) -> None:
         self._write.commit(messages)
@@ -138,7 +154,7 @@ class OdradekStreamWriter(DataSourceStreamArrowWriter):
         self._write = _Write(options, schema)
 
     def write(self, iterator: Iterator[pa.RecordBatch]) -> WriterCommitMessage:
-        return self._write.run_task(iterator)
+        return self._write.run_task(iterator, is_sink=True)
 
     def commit(self, messages: list[WriterCommitMessage | None], batchId: int) -> None:
         self._write.commit(messages)
@@ -147,13 +163,17 @@ class OdradekStreamWriter(DataSourceStreamArrowWriter):
         self._write.abort(messages, None)  # Spark has created this writer anew
 
 
-def write_batches(options: WriteOptions, batches: Iterator[pa.RecordBatch], token: str | None = None) -> Written:
+def write_batches(
+    options: WriteOptions, batches: Iterator[pa.RecordBatch], token: str | None = None, *, is_sink: bool = False
+) -> Written:
     """Runs on executors: encode and send all rows, and wait until they are acknowledged."""
     clock = SystemClock()
     with task(), _client(options) as client:
         if options.effectively_once:
             look_up(options, client)
-            return write_once(options, client, clock, once.place_of(options, TaskContext.get()), batches, token)
+            context = TaskContext.get()
+            place = once.place_of(options, context, is_sink=is_sink)
+            return replace(write_once(options, client, clock, place, batches, token), run=run_of(context))
         batches = (each for each in batches if each.num_rows)
         if (first := next(batches, None)) is None:
             greet(options, client)
@@ -188,7 +208,7 @@ def write_once(
         if not producer.topics:
             return Written(0, 0, Prepared(place), token)
         (topic, *_) = producer.topics
-        written = Marker(place.batch, topic, rows.records, rows.checksum)
+        written = Marker(place.batch, topic, rows.records, rows.checksum, topic_option=options.topic or "")
         once.mark(client, transaction, marker, written)
     except BaseException:
         if not transaction.is_empty and can_abort(client, [place.transactional_id]):

@@ -8,15 +8,22 @@ from __future__ import annotations
 
 import contextlib
 import glob
-import hashlib
 import os
 import uuid
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from odradek.spark_jobs._settings.scratch import scratch_file
+
 RECORD_OPTION = "odradek.internal.unfinished.writes"
 """The option by which a patched writer gives one run its own `Unfinished.stem`."""
+ENDED_OPTION = "odradek.internal.program.ended"
+"""The option by which it names the file `Unfinished.ended`."""
+
+
+class ProgramEndedError(Exception):
+    """The JVM outlives its program for a moment, and nobody would abort a write that began then."""
 
 
 def new_token() -> str:
@@ -32,21 +39,25 @@ class Unfinished:
     """The path of the files without their tokens. None outside Spark."""
     is_exclusive: bool = True
     """Whether no other running query can have the same stem."""
+    ended: str = ""
+    """The path of a file that the program creates when it ends, before it reads the tokens."""
 
     @classmethod
     def of(cls, options: Mapping[str, str], columns: str) -> Unfinished:
         """For a sink with these lower-cased options, in a process that Spark has started on the driver."""
         if RECORD_OPTION in options:
-            return cls(options[RECORD_OPTION])
-        directory = os.environ.get("SPARK_LOCAL_DIRS", "").partition(",")[0]
-        name = hashlib.sha256(ascii((sorted(options.items()), columns)).encode()).hexdigest()
+            return cls(options[RECORD_OPTION], ended=options.get(ENDED_OPTION, ""))
+        stem = scratch_file("write", sorted(options.items()), columns)
         # An application stops the running query of a checkpoint before it starts another.
-        return cls(f"{directory}/odradek-write-{name}" if directory else None, "checkpointlocation" in options)
+        return cls(None if stem is None else str(stem), "checkpointlocation" in options)
 
     def add(self, token: str) -> None:
+        """Raises ProgramEndedError if the program may have missed the token."""
         if self.stem is not None:
             with contextlib.suppress(OSError):
                 Path(f"{self.stem}.{token}").touch()
+        if os.path.exists(self.ended):
+            raise ProgramEndedError("the program has ended, so it starts no further write")
 
     def remove(self, tokens: Iterable[str]) -> None:
         for token in tokens if self.stem is not None else ():

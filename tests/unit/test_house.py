@@ -99,6 +99,7 @@ PRIVATE = {
     *(f"spark_jobs/_pyspark/builders.py: python.{name}" for name in ("_jreader", "_jwrite")),
     *(f"spark_jobs/_pyspark/stream_start.py: writer.python.{name}" for name in ("_spark", "_spark._jvm")),
     "spark_jobs/_pyspark/column_checks.py: writer.python._df",
+    "spark_jobs/_pyspark/stopped_writes.py: writer.python._spark",
     "spark_jobs/_pyspark/jvm_log.py: spark._jvm",  # nor to the JVM's loggers
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
     "spark_jobs/_pyspark/interrupts.py: context._jvm",  # nor to the interrupt of a query's thread
@@ -127,6 +128,8 @@ THREADS = {
     "odradek/_registry/server.py": 1,  # the blocking client's calls, off the event loop
     "odradek/_calls/waiting.py": 1,  # the same for a user's event loop
     "spark_jobs/_pyspark/stopped_writes.py": 1,  # waits in the JVM for the end of a user's query
+    "spark_jobs/_pyspark/program.py": 1,  # aborts a write, side by side with the others when the program ends
+    "spark_jobs/_pyspark/sigterm.py": 1,  # waits for the signal
 }
 
 CHANCE = {
@@ -159,7 +162,7 @@ SOURCES = {
     "broker/metrics.py": 1,
 }
 
-CLOCK = {"broker/console/records/_budget.py": 1, "timer/clock.py": 3}
+CLOCK = {"broker/console/records/_budget.py": 1, "spark_jobs/_pyspark/sigterm.py": 1, "timer/clock.py": 3}
 
 USES = {"clock": CLOCK, "thread": THREADS, "chance": CHANCE, "source of chance": SOURCES}
 
