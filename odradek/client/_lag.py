@@ -4,21 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from odradek.client._bookkeeping import is_bookkeeping
-from odradek.client.group_offsets import _commits
 from odradek.client.group_view import GroupView
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
-
-Offsets = dict[TopicPartition, int]
-
-
-def offsets_and_positions(client: ClusterClient, group: str) -> tuple[Offsets, Offsets]:
-    """All offsets of a group, and those of them that a consumer has reached. Only the latter have a lag."""
-    commits = _commits(client, group)
-    positions = {tp: each.offset for tp, each in commits.items() if not is_bookkeeping(each.metadata)}
-    return {tp: each.offset for tp, each in commits.items()}, positions
 
 
 def topics_read(group: GroupView, committed: Iterable[TopicPartition]) -> set[str]:

@@ -80,17 +80,16 @@ def as_partitions(client: ClusterClient, topics: Iterable[str]) -> list[TopicPar
     return sorted(found)
 
 
-def committed_offsets(client: ClusterClient, group: str) -> dict[TopicPartition, int]:
+def committed_offsets(
+    client: ClusterClient, group: str, _is_left_out: Callable[[str], bool] = lambda metadata: False
+) -> dict[TopicPartition, int]:
     """All offsets of a group."""
-    return {partition: each.offset for partition, each in _commits(client, group).items()}
-
-
-def _commits(client: ClusterClient, group: str) -> dict[TopicPartition, group_offsets.Committed]:
     try:
         found = group_offsets.fetch_offsets(client, group)
     except ApiError as error:
         raise CommandError(f"{group}: {describe(error.code, None)}") from None
-    return {TopicPartition(*place): each for place, each in found.items() if each.offset >= 0}
+    wanted = {place: each for place, each in found.items() if each.offset >= 0 and not _is_left_out(each.metadata)}
+    return {TopicPartition(*place): each.offset for place, each in wanted.items()}
 
 
 def end_offsets(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:

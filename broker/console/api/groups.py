@@ -11,8 +11,10 @@ from typing import Any
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import EARLIEST, LATEST, ask_each, offsets
-from odradek.client._lag import offsets_and_positions, partitions_of, topics_read, unread
+from odradek.client._bookkeeping import is_bookkeeping
+from odradek.client._lag import partitions_of, topics_read, unread
 from odradek.client.errors import CommandError
+from odradek.client.group_offsets import committed_offsets
 from odradek.client.group_view import GroupView, view
 from odradek.client.share_offsets import GroupProgress, Progress, progress_of, total_lag
 from odradek.log.topic_partition import TopicPartition
@@ -53,7 +55,7 @@ def lags(client: ClusterClient, question: Question) -> Any:
                 found[name] = [total_lag(progress) if progress else 0, len(progress)]
                 partial += [name] if _lacks_a_lag(progress) else []
             else:
-                _, committed[name] = offsets_and_positions(client, name)
+                committed[name] = committed_offsets(client, name, is_bookkeeping)
                 topics[name] = {tp.topic for tp in committed[name]}
                 with suppress(CommandError):  # refused if a member reads a topic that the user may not describe
                     topics[name] = topics_read(view(client, name), committed[name])
@@ -79,7 +81,8 @@ def group(client: ClusterClient, question: Question) -> Any:
     try:
         found = view(client, name)
         progress = progress_of(client, name) if found.is_share else {}
-        committed, positions = ({}, {}) if found.is_share else offsets_and_positions(client, name)
+        positions = {} if found.is_share else committed_offsets(client, name, is_bookkeeping)
+        committed = {} if found.is_share else positions or committed_offsets(client, name)
         coordinator = client.coordinator(name).id
     except CommandError as error:
         raise Problem(HTTPStatus.FORBIDDEN, "group", str(error)) from None

@@ -14,7 +14,8 @@ from odradek.cli._groups.offsets_csv import Offsets, export_warnings, source_nam
 from odradek.cli._replicas.reassignment_files import by_topic
 from odradek.cli._terminal.output import is_for_people, note, prefer, rows, say, warn
 from odradek.cli._terminal.table import escaped
-from odradek.client._lag import offsets_and_positions, partitions_of, topics_read, unread
+from odradek.client._bookkeeping import is_bookkeeping
+from odradek.client._lag import partitions_of, topics_read, unread
 from odradek.client._refusals import check_code
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -339,7 +340,8 @@ def _list(client: ClusterClient, states: tuple[str, ...]) -> list[Any]:
 
 
 def _print_offsets(client: ClusterClient, group: GroupView) -> None:
-    committed, positions = offsets_and_positions(client, group.group_id)
+    positions = committed_offsets(client, group.group_id, is_bookkeeping)
+    committed = positions or committed_offsets(client, group.group_id)
     owners = {partition: member for member in group.members for partition in member.partitions}
     topics = topics_read(group, positions)
     partitions = sorted({*committed, *owners, *partitions_of(client.metadata(sorted(topics)), topics)})
@@ -347,7 +349,7 @@ def _print_offsets(client: ClusterClient, group: GroupView) -> None:
     found: list[list[object]] = []
     for partition in partitions:
         offset, end, owner = committed.get(partition), ends.get(partition), owners.get(partition)
-        lag = unread(positions.get(partition), firsts.get(partition), end) if partition.topic in topics else None
+        lag = unread(offset, firsts.get(partition), end) if partition.topic in topics else None
         who = [None, None, None] if owner is None else [owner.member_id, owner.client_host, owner.client_id]
         found.append([group.group_id, *partition, offset, end, lag, *who])
     if not group.members:
