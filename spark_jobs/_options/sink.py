@@ -41,16 +41,16 @@ SINK = [
         "odradek.batch.id",
         "W",
         "none",
-        "Micro-batch number by which an effectively-once write recognizes a replay. Under Spark Connect, set it "
-        "to the batch ID that `foreachBatch` passes to your function.",
+        "Micro-batch number by which an effectively-once write recognizes a replay. Under Spark Connect, or in "
+        "another thread, set it to the batch ID that `foreachBatch` passes to your function.",
     ),
     ours(
         "odradek.replay.check",
         "W",
         "content",
         "How an effectively-once write verifies that a replayed batch matches the first attempt: `content` "
-        "compares row counts and checksums; `count` compares only row counts, for queries that use `rand()` or "
-        "`uuid()`.",
+        "compares row counts and checksums; `count` compares only row counts and the `topic` option, for queries "
+        "that use `rand()` or `uuid()`. With `count`, each write needs its own name.",
     ),
     differs(
         "kafka.transaction.timeout.ms",
