@@ -11,11 +11,15 @@ from pyspark.sql.types import StringType, StructType
 
 from odradek.cli.main import odradek
 from odradek.client.transaction import TransactionError, TransactionFencedError
-from odradek.spark_jobs._writing import sink
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
+from odradek.spark_jobs._writing import claims, sink
 from odradek.spark_jobs._writing.effectively_once import BATCH_ID, QUERY_ID
 from odradek.spark_jobs._writing.sink import OdradekStreamWriter, OdradekWriter
 from tests.contract.test_spark_sink import Query
 from tests.spark.topics import open_on
+from tests.support.cluster import running_cluster
+from tests.support.coordinators import GROUP, TRANSACTION, coordinator_of, wait_internal_topic
 from tests.support.polling import eventually
 from tests.support.spark_tasks import imitate_task
 
@@ -27,7 +31,8 @@ class Driver:
 
     def __init__(self, query, monkeypatch, directory, is_stream):
         self.query, self._monkeypatch, self._is_stream = query, monkeypatch, is_stream
-        self._directory, self.id = directory, query.topic
+        self._directory = directory
+        self.properties = {QUERY_ID: query.topic, BATCH_ID: "0", "spark.jobGroup.id": uuid.uuid4().hex}
         self.options = {
             "kafka.bootstrap.servers": query.cluster.bootstrap,
             "topic": query.topic,
@@ -43,8 +48,7 @@ class Driver:
         return self
 
     def task(self, number, values):
-        properties = {QUERY_ID: self.id, BATCH_ID: "0"}
-        context = SimpleNamespace(getLocalProperty=properties.get, partitionId=lambda: number)
+        context = SimpleNamespace(getLocalProperty=self.properties.get, partitionId=lambda: number)
         imitate_task(self._monkeypatch, context)
         return pickle.loads(self._pickled).write(pa.RecordBatch.from_pydict({"value": [each]}) for each in values)
 
@@ -59,6 +63,16 @@ class Driver:
 
     def abort(self, *messages):
         self._end("abort", messages)
+
+    def write(self, *tasks):
+        """A whole batch, with the values of each task."""
+        self.plan()
+        self.commit(*(self.task(number, values) for number, values in enumerate(tasks)))
+
+    def as_job(self, write_id):
+        self.properties.clear()
+        self.options["odradek.write.id"] = write_id
+        return self.plan()
 
 
 @pytest.fixture
@@ -173,7 +187,7 @@ def test_a_task_that_outlives_the_abort_sends_nothing_more(query, drivers):
 
 def test_a_query_with_the_same_options_is_left_alone(query, drivers, caplog):
     failing, healthy = drivers(application="one"), drivers(application="one")
-    failing.id += "-other"
+    failing.properties[QUERY_ID] += "-other"
     written = healthy.task(0, "a")
     failing.abort(None)
     assert "give each a checkpointLocation" in caplog.text
@@ -210,3 +224,77 @@ def test_the_command_frees_the_consumers_and_fails_a_live_run(query, drivers):
         driver.plan().task(0, values())
     driver.commit(driver.plan().task(0, "ab"))
     assert_seen(query, "ab")
+
+
+@pytest.mark.parametrize("is_stream", [True, False], ids=["stream", "batch"])
+@pytest.mark.parametrize("again", [("ab", "cd"), ("",)], ids=["rows", "no rows"])
+def test_a_run_with_fewer_tasks_ends_what_a_killed_one_left(query, drivers, is_stream, again):
+    killed, rerun = (drivers() if is_stream else drivers(False).as_job(query.topic) for _ in range(2))
+    for number in (0, 1, 2, 11):
+        killed.task(number, "x")
+    rerun.write(*again)
+    assert_seen(query, "".join(again))
+
+
+def test_a_restart_in_the_same_application_ends_what_was_left(query, drivers):
+    stopped, restarted = drivers(application="one"), drivers(application="one")
+    stopped.write("a", "b")
+    stopped.properties[BATCH_ID] = restarted.properties[BATCH_ID] = "1"
+    stopped.task(2, "x")
+    restarted.write("c")
+    assert_seen(query, "abc")
+
+
+def test_writes_with_similar_names_are_left_alone(query, drivers):
+    name = f"{query.topic}.x"
+    others = [drivers(False).as_job(each) for each in (f"{name}-1", f"{name}-7", f"{name}2", f"{query.topic}_x")]
+    written = [each.task(5, "o") for each in others]
+    drivers(False).as_job(name).write("a")
+    assert len(still_open(query)) == len(others)
+    for each in written:
+        query.commit_only(each.prepared)
+    assert_seen(query, "aoooo")
+
+
+def test_only_the_first_batch_of_a_run_looks_for_an_earlier_one(drivers, monkeypatch):
+    driver, call, asked = drivers(), ClusterClient.call_broker, []
+
+    def noting(client, broker, request, *more, **named):
+        asked.append((driver.properties[BATCH_ID], type(request).__name__))
+        return call(client, broker, request, *more, **named)
+
+    monkeypatch.setattr(ClusterClient, "call_broker", noting)
+    for batch in "347":
+        driver.properties[BATCH_ID] = batch
+        driver.write("a")
+    assert [batch for batch, name in asked if name == "ListTransactionsRequest"] == ["3"]
+
+
+def test_a_run_that_cannot_look_only_warns(query, drivers, monkeypatch, caplog):
+    def refuse(*_):
+        raise UnsupportedVersion("no ListTransactions")
+
+    monkeypatch.setattr(claims, "open_transactions", refuse)
+    drivers().write("a")
+    assert "cannot abort the transactions of an earlier run" in caplog.text
+    assert_seen(query, "a")
+
+
+@pytest.mark.long
+def test_an_abort_outlasts_the_session_of_a_dead_coordinator(zookeeper, tmp_path, monkeypatch, caplog):
+    settings = {"zookeeper.session.timeout.ms": "25000"}
+    with (
+        running_cluster(["odradek"] * 3, tmp_path, f"{zookeeper}/{tmp_path.name}", settings) as cluster,
+        cluster.client() as client,
+    ):
+        for kind in (GROUP, TRANSACTION):
+            wait_internal_topic(cluster, kind)
+        query = Query(cluster, client)
+        driver = Driver(query, monkeypatch, tmp_path, is_stream=True).plan()
+        driver.task(0, "a")
+        dead = coordinator_of(cluster, f"odradek-{query.topic}-0", TRANSACTION)
+        dead.pause()  # as a lost machine, whose session nobody ends early
+        driver.abort(None)
+        assert "cannot abort" not in caplog.text
+        with cluster.client() as survivor:
+            assert open_on(survivor, query.topic) == []

@@ -5,6 +5,7 @@ Task by task it is tested in tests/contract/test_spark_sink.py; hundreds of kill
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -73,6 +74,70 @@ def test_batches_and_their_names(spark: Any, cluster: Cluster, tmp_path: Path) -
     expected = reader(spark, cluster, first).count()
     assert expected == 26
     assert len(seen(spark, cluster, second)) == len(seen(spark, cluster, third)) == expected
+
+
+def three_batches(spark, checkpoint, function):
+    """Runs a function on 60 numbers, 20 at a time, from where the checkpoint has stopped."""
+    if not (source := checkpoint / "source").exists():
+        source.mkdir()
+        for batch in range(3):
+            (source / f"{batch}.txt").write_text("".join(f"{20 * batch + each}\n" for each in range(20)))
+    frame = spark.readStream.option("maxFilesPerTrigger", 1).text(str(source))
+    writer = frame.writeStream.foreachBatch(function).option("checkpointLocation", str(checkpoint / "query"))
+    assert writer.trigger(availableNow=True).start().awaitTermination(240)
+
+
+@pytest.mark.parametrize("check", ["content", "count"])
+def test_writes_from_a_thread_pool_need_the_batch_id(spark, cluster, tmp_path, check):
+    topics = [make_topic(cluster, 1) for _ in range(2)]
+    options = {"kafka.bootstrap.servers": cluster.bootstrap, "odradek.replay.check": check, **ONCE}
+
+    def in_pool(frame, more):
+        def write(topic):
+            frame.write.format("odradek").save(**options, **more, topic=topic, **{"odradek.write.id": topic})
+
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(write, topics))
+
+    with pytest.raises(Exception, match=r"set odradek\.batch\.id to the batch id") as failure:
+        three_batches(spark, tmp_path, lambda frame, _: in_pool(frame, {}))
+    assert "replay.check" not in str(failure.value)
+    three_batches(spark, tmp_path, lambda frame, batch: in_pool(frame, {"odradek.batch.id": batch}))
+    assert [seen(spark, cluster, each) for each in topics] == [sorted(map(str, range(60)))] * 2
+
+
+def test_a_second_topic_needs_its_own_write_id(spark, cluster, tmp_path):
+    first, second = (make_topic(cluster, 1) for _ in range(2))
+    options = {"kafka.bootstrap.servers": cluster.bootstrap, "odradek.replay.check": "count", **ONCE}
+
+    def both(frame, more):
+        frame.write.format("odradek").save(**options, topic=first)
+        frame.write.format("odradek").save(**options, **more, topic=second)
+
+    with pytest.raises(Exception, match=r"give this write its own odradek\.write\.id"):
+        three_batches(spark, tmp_path, lambda frame, _: both(frame, {}))
+    three_batches(spark, tmp_path, lambda frame, _: both(frame, {"odradek.write.id": "second"}))
+    assert [seen(spark, cluster, each) for each in (first, second)] == [sorted(map(str, range(60)))] * 2
+
+
+def test_a_batch_job_is_replayed_by_count_unless_a_stream_is_active(spark, cluster):
+    topic = make_topic(cluster, 1)
+    options = {"kafka.bootstrap.servers": cluster.bootstrap, "topic": topic, "odradek.write.id": topic, **ONCE}
+
+    def write(**more):
+        rows = spark.range(0, 5, 1, 1).selectExpr("uuid() value")
+        rows.write.format("odradek").save(**options, **more, **{"odradek.replay.check": "count"})
+
+    write()
+    query = spark.readStream.format("rate").load().writeStream.format("noop").trigger(processingTime="1 hour").start()
+    try:
+        with pytest.raises(Exception, match=r"odradek\.batch\.id"):
+            write()
+        write(**{"odradek.batch.id": 0})
+    finally:
+        query.stop()
+    write()
+    assert len(seen(spark, cluster, topic)) == 5
 
 
 @pytest.mark.timeout(600)  # starts Spark three times

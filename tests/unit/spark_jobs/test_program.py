@@ -1,0 +1,123 @@
+"""What a process with effectively-once writes does at its end, and at SIGTERM. Each case is a program of its own."""
+
+import os
+import signal
+import subprocess
+import sys
+import textwrap
+
+import pytest
+
+from odradek.spark_jobs._writing.unfinished import ProgramEndedError, Unfinished
+from tests.support.cluster import python_environment
+
+SIGTERM = """
+import faulthandler, multiprocessing, os, signal, sys, threading, time
+from odradek.spark_jobs._pyspark.sigterm import Sigterm
+
+def say(text):
+    print(text, flush=True)
+
+def terminate():
+    os.kill(os.getpid(), signal.SIGTERM)
+    time.sleep(30)
+
+def own(*_):
+    say("own")
+    sys.exit(0)
+
+sigterm = Sigterm(lambda: say("aborted"))
+"""
+WRITES = """
+import os, signal, sys, time
+from odradek.spark_jobs._pyspark import program
+
+def abort(_, tokens):
+    time.sleep(float(min(tokens)))
+    os.write(1, b"aborted ")
+
+program.abort_write, writes = abort, program.Program()
+
+def write(seconds):
+    run = writes.begin({"kafka.bootstrap.servers": "127.0.0.1:1"}, os.environ["TMPDIR"])
+    run.record.add(str(seconds))
+    return run
+"""
+
+
+@pytest.fixture
+def run(tmp_path):
+    def outcome(start, text):
+        command = [sys.executable, "-c", start + textwrap.dedent(text)]
+        environment = {**os.environ, **python_environment(), "TMPDIR": str(tmp_path)}
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
+        return done.returncode, done.stdout.split(), done.stderr
+
+    return outcome
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "sigterm.intercept(); sigterm.intercept()",
+        "(thread := threading.Thread(target=sigterm.intercept)).start(); thread.join()",
+        "sigterm.intercept(); signal.signal(15, signal.signal(15, own)); sigterm.intercept()",
+    ],
+    ids=["main thread", "another thread", "after a passing handler"],
+)
+def test_the_signal_is_raised_again(run, text):
+    assert run(SIGTERM, f"{text}; terminate()") == (-signal.SIGTERM, ["aborted"], "")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "signal.signal(15, own); sigterm.intercept()",
+        "sigterm.intercept(); assert signal.signal(15, own) is signal.SIG_DFL; sigterm.intercept()",
+    ],
+    ids=["before", "after"],
+)
+def test_a_programs_own_handler_is_the_only_one(run, text):
+    assert run(SIGTERM, f"{text}; terminate()") == (0, ["own"], "")
+
+
+def test_a_handler_of_c_code_is_left_alone(run):
+    code, said, errors = run(SIGTERM, "faulthandler.register(15, chain=True); sigterm.intercept(); terminate()")
+    assert (code, said, "in terminate" in errors) == (-signal.SIGTERM, [], True)
+
+
+def test_a_forked_child_ends_at_once_and_alone(run):
+    text = """
+        sigterm.intercept()
+        for _ in range(20):
+            child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(30,))
+            child.start()
+            child.terminate()
+            child.join()
+            assert child.exitcode == -15
+        time.sleep(0.5)
+        say("alive")
+        terminate()
+    """
+    assert run(SIGTERM, text)[:2] == (-signal.SIGTERM, ["alive", "aborted"])
+
+
+def test_writes_are_aborted_side_by_side_and_silent_brokers_do_not_keep_the_program(run):
+    text = """
+        program.SIGTERM_MS = 3000
+        for seconds in (600, 1, 1, 1, 1, 1):
+            write(seconds)
+        os.kill(os.getpid(), signal.SIGTERM)
+        time.sleep(30)
+    """
+    code, said, errors = run(WRITES, text)
+    assert (code, said) == (-signal.SIGTERM, ["aborted"] * 5)
+    assert "cannot abort the transactions of this write (the program is ending" in errors
+
+
+def test_the_jvm_starts_no_write_after_the_programs_end(run, tmp_path):
+    code, said, _ = run(WRITES, "options = write(0).internal_options; writes.exit(); print(*options.values())")
+    aborted, stem, ended = said
+    assert (code, aborted, os.path.exists(os.path.dirname(stem))) == (0, "aborted", False)
+    with pytest.raises(ProgramEndedError):
+        Unfinished(stem, ended=ended).add("late")
