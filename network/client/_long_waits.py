@@ -53,8 +53,10 @@ class LongWaits:
         """Wrap an attempt that may block. If it fails, the wait continues over further attempts, until `responded`."""
         with self._lock:
             if self._worker is None and self._warn is not None:
-                self._worker = Worker("long-waits", self._step, self._clock)
-                self._worker.start()
+                worker = Worker("long-waits", self._step, self._clock)
+                with contextlib.suppress(RuntimeError):  # Python 3.12 starts no thread while the program exits
+                    worker.start()
+                    self._worker = worker
             self._blocked.append(subject)
         try:
             yield
