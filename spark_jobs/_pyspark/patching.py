@@ -55,6 +55,8 @@ class Patch:
             yield
         except OptionError:
             raise
+        except ConnectionError:
+            pass  # the JVM is lost, which the program's own call reports
         except Exception as error:
             if not self._has_warned:
                 self._has_warned = True

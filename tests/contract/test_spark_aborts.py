@@ -1,6 +1,7 @@
 """What becomes of the transactions of a write that ends early, task by task as Spark would run them."""
 
 import pickle
+import threading
 import uuid
 from types import SimpleNamespace
 
@@ -278,6 +279,21 @@ def test_a_run_that_cannot_look_only_warns(query, drivers, monkeypatch, caplog):
     drivers().write("a")
     assert "cannot abort the transactions of an earlier run" in caplog.text
     assert_seen(query, "a")
+
+
+def test_an_abort_needs_no_new_thread(query, drivers, monkeypatch):
+    """Python 3.12 starts none at exit. With a second address, the client would probe in threads."""
+
+    def refuse(_):
+        raise RuntimeError("can't create new thread at interpreter shutdown")
+
+    driver = drivers()
+    driver.options["kafka.bootstrap.servers"] += f",{query.cluster.bootstrap.replace('127.0.0.1', 'localhost')}"
+    written = driver.plan().task(0, "a")
+    with monkeypatch.context() as patch:
+        patch.setattr(threading.Thread, "start", refuse)
+        driver.abort(written)
+    assert still_open(query) == []
 
 
 @pytest.mark.long

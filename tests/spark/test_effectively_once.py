@@ -6,15 +6,17 @@ Task by task it is tested in tests/contract/test_spark_sink.py; hundreds of kill
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from odradek.client.transaction import Transaction
 from tests.spark.kills import ROUND_RECORDS, run
 from tests.spark.test_stream import stream
-from tests.spark.topics import fill, make_topic, reader
-from tests.support.cluster import Cluster
+from tests.spark.topics import fill, make_topic, open_on, reader
+from tests.support.cluster import CLOCK, Cluster
 
 ONCE = {"odradek.delivery": "effectively-once"}
 
@@ -138,6 +140,51 @@ def test_a_batch_job_is_replayed_by_count_unless_a_stream_is_active(spark, clust
         query.stop()
     write()
     assert len(seen(spark, cluster, topic)) == 5
+
+
+def leave_open(client, transactional_id, topic):
+    """As a task of a killed driver."""
+    transaction = Transaction(client, CLOCK, transactional_id, 30_000)
+    transaction.begin(900_000)
+    transaction.enlist([(topic, 0)])
+
+
+def test_a_job_with_fewer_tasks_ends_what_a_killed_run_left(spark, cluster):
+    topic = make_topic(cluster, 1)
+    options = {"kafka.bootstrap.servers": cluster.bootstrap, "topic": topic, "odradek.write.id": topic, **ONCE}
+    with cluster.client() as client:
+        for task in range(4):
+            leave_open(client, f"odradek-{topic}-{task}", topic)
+        spark.range(0, 8000, 1, 2).selectExpr("string(id) value").write.format("odradek").save(**options)
+        assert open_on(client, topic) == []
+
+
+@pytest.mark.parametrize("is_sink", [True, False], ids=["sink", "foreachBatch"])
+def test_a_stream_looks_for_an_earlier_run_only_when_it_starts(spark, cluster, tmp_path, is_sink):
+    topic, source = make_topic(cluster, 1), tmp_path / "source"
+    options = {"kafka.bootstrap.servers": cluster.bootstrap, "topic": topic, **ONCE}
+    source.mkdir()
+    writer = spark.readStream.text(str(source)).writeStream.option("checkpointLocation", str(tmp_path / "query"))
+    if is_sink:
+        writer.format("odradek").options(**options)
+    else:
+        writer.foreachBatch(lambda frame, _: frame.write.format("odradek").save(**options))
+
+    def batch(query, name):
+        (tmp_path / name).write_text(name)
+        (tmp_path / name).rename(source / name)
+        query.processAllAvailable()
+
+    with cluster.client() as client, ExitStack() as stack:
+        stack.callback((query := writer.start()).stop)
+        batch(query, "a")
+        leave_open(client, surplus := f"odradek-{query.id}-5", topic)
+        batch(query, "b")
+        assert open_on(client, topic) == [surplus]
+        query.stop()
+        stack.callback((query := writer.start()).stop)
+        batch(query, "c")
+        assert open_on(client, topic) == []
 
 
 @pytest.mark.timeout(600)  # starts Spark three times

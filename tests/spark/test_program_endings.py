@@ -55,7 +55,7 @@ def test_sigterm(stalled, still_open, tmp_path, kind):
     assert not list(tmp_path.glob("tmp/odradek-writes-*"))
 
 
-@pytest.mark.parametrize("kind", ["sink", "foreachBatch"])
+@pytest.mark.parametrize("kind", ["sink", "foreachBatch", "job"])
 def test_ctrl_c(stalled, still_open, kind):
     with stalled(kind) as program:
         os.killpg(program.process.pid, signal.SIGINT)
@@ -85,10 +85,12 @@ def test_a_lost_jvm(stalled, still_open, tmp_path, kind):
         assert still_open() == []
 
 
-@pytest.mark.parametrize("send", [os.kill, os.killpg], ids=["JVM", "group"])
-def test_sigterm_to_spark_submit(stalled, still_open, send):
+@pytest.mark.parametrize(
+    ("send", "number"), [(os.kill, signal.SIGTERM), (os.killpg, signal.SIGTERM), (os.killpg, signal.SIGINT)]
+)
+def test_a_signal_to_spark_submit(stalled, still_open, send, number):
     """The program outlives the JVM, which is its parent here."""
     with stalled("sink", SPARK_SUBMIT) as program:
-        send(program.process.pid, signal.SIGTERM)
+        send(program.process.pid, number)
         program.process.wait(60)
         eventually(lambda: not still_open(), program.log)
