@@ -30,6 +30,7 @@ _PATCH = Patch("stopped writes", "A query that is stopped, or a program that end
 _DELIVERY = "odradek.delivery"
 _programs: dict[int, Program] = {}
 """By process id, so that a forked child leaves its parent's writes alone."""
+_warn_once_of_speculation = functools.cache(warn_of_speculation)
 
 
 @functools.cache
@@ -87,7 +88,7 @@ def _begin(call: Call) -> Run | None:
     from odradek.spark_jobs._pyspark.program import Program
 
     if is_speculative(writer.python._spark.sparkContext.getConf().get(SPECULATION)):
-        warn_of_speculation()
+        _warn_once_of_speculation()
     run = _programs.setdefault(os.getpid(), Program()).begin(writer.all_options(), SparkFiles.getRootDirectory())
     writer.python.options(**run.internal_options)
     return run

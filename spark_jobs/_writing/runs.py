@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import json
 import logging
 import re
@@ -43,7 +42,6 @@ def is_speculative(setting: str | None) -> bool:
     return (setting or "").strip().lower() == "true"
 
 
-@functools.cache
 def warn_of_speculation() -> None:
     logger.warning(
         "%s is on, but the attempts of an effectively-once task fence each other, so one slow task can fail the job. "
