@@ -36,7 +36,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs._settings.options import Partition
 from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs._writing.claims import ClaimedTransaction
-from odradek.spark_jobs._writing.runs import BESIDE_STREAM
+from odradek.spark_jobs._writing.runs import BESIDE_STREAM, run_of
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Slices
 from odradek.timer.clock import Clock, pause
@@ -108,6 +108,8 @@ class Place:
     """The same doubt about a write from a thread without a batch number, while a stream is active."""
     is_sink: bool = False
     """A stream's own sink, which is the only write of its batch."""
+    run: str | None = None
+    """Tells a query's restarts apart."""
 
     @property
     def transactional_id(self) -> str:
@@ -135,18 +137,18 @@ def place_of(options: WriteOptions, context: Any, *, is_sink: bool = False) -> P
             f"retry the same write. {_NUMBER_CURE}"
         )
     write = "-".join(part for part in ("odradek", query, name) if part is not None)
+    place = functools.partial(Place, write, task=context.partitionId(), run=run_of(context))
     if options.batch_id is not None:
-        return Place(write, options.batch_id, context.partitionId())
+        return place(options.batch_id)
     if query is not None:
-        return Place(write, int(context.getLocalProperty(BATCH_ID)), context.partitionId(), is_sink=is_sink)
+        return place(int(context.getLocalProperty(BATCH_ID)), is_sink=is_sink)
     is_connect = _CONNECT_TAG in (context.getLocalProperty("spark.job.tags") or "")
     # The call site is the abbreviated plan, so a micro-batch shows in it only below a shallow one.
     if is_connect and _MICRO_BATCH in (context.getLocalProperty("callSite.long") or ""):
         raise ReplayError(
             f"odradek.delivery=effectively-once needs a batch id, but this batch has none. {_NUMBER_CURE}"
         )
-    is_beside_stream = bool(context.getLocalProperty(BESIDE_STREAM))
-    return Place(write, 0, context.partitionId(), is_ambiguous=is_connect, is_beside_stream=is_beside_stream)
+    return place(0, is_ambiguous=is_connect, is_beside_stream=bool(context.getLocalProperty(BESIDE_STREAM)))
 
 
 class Rows:
@@ -199,13 +201,16 @@ class Rows:
         if not content:
             return
         # Anywhere else, these may be the rows of a second write, which `count` would drop.
-        if place.is_sink and self._topic == (marker.topic_option or marker.topic):
+        if place.is_sink and marker.topic_option:
             cure = (
                 f"If its rows differ from run to run (uuid(), rand()), set odradek.replay.check=count to compare only "
                 f"the row count; otherwise {_CURE}"
             )
         else:
-            cure = f"If these are new rows, {_OWN_ID_CURE}; otherwise {_CURE}"
+            cure = (
+                f"If these are new rows, {_OWN_ID_CURE}; otherwise {_CURE}. For rows that differ from run to run "
+                "(uuid(), rand()), see 'Effectively once' in the manual"
+            )
         raise ReplayError(f"{what} was committed and is replayed with different rows. {cure}")
 
 

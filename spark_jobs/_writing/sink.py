@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
@@ -33,7 +33,7 @@ from odradek.spark_jobs._writing.columns import check_rows
 from odradek.spark_jobs._writing.effectively_once import Marker, Place, Prepared
 from odradek.spark_jobs._writing.outages import can_abort, greet, look_up, warn_of_open_transactions
 from odradek.spark_jobs._writing.producer import Producer, _ContinuingProducer
-from odradek.spark_jobs._writing.runs import is_first_batch, run_of, warn_of_speculation_in_task
+from odradek.spark_jobs._writing.runs import is_first_batch, warn_of_speculation_in_task
 from odradek.spark_jobs._writing.unfinished import ENDED_OPTION, RECORD_OPTION, Unfinished, new_token
 from odradek.spark_jobs.compat import DataSourceArrowWriter, DataSourceStreamArrowWriter, WriterCommitMessage
 from odradek.spark_jobs.encode import records as enc
@@ -59,8 +59,6 @@ class Written(WriterCommitMessage):
     bytes: int
     prepared: Prepared | None = None
     token: str | None = None
-    run: str | None = None
-    """Tells a query's restarts apart."""
 
 
 def check_schema(schema: StructType, options: WriteOptions) -> None:
@@ -100,16 +98,14 @@ class _Write:
                 once.commit(client, SystemClock(), self._options, prepared)
         self._unfinished.remove(tokens)
         if prepared:
-            self._end_earlier_run(prepared, messages[0])
+            self._end_earlier_run(prepared[0].place, len(prepared))
         freeze_imports()
 
-    def _end_earlier_run(self, prepared: list[Prepared], message: WriterCommitMessage | None) -> None:
+    def _end_earlier_run(self, place: Place, tasks: int) -> None:
         """This follows the commit, which fails in a run that a newer one has replaced."""
-        assert isinstance(message, Written)
-        place = prepared[0].place
-        if is_first_batch(self._options.bootstrap_servers, place.write, message.run, place.batch):
+        if is_first_batch(self._options.bootstrap_servers, place.write, place.run, place.batch):
             with _client(self._options) as client:
-                abort_earlier_run(client, place.write, len(prepared))
+                abort_earlier_run(client, place.write, tasks)
 
     def abort(self, messages: list[WriterCommitMessage | None], token: str | None) -> None:
         """`token` is that of the tasks' writer, if it is known."""
@@ -171,9 +167,8 @@ def write_batches(
     with task(), _client(options) as client:
         if options.effectively_once:
             look_up(options, client)
-            context = TaskContext.get()
-            place = once.place_of(options, context, is_sink=is_sink)
-            return replace(write_once(options, client, clock, place, batches, token), run=run_of(context))
+            place = once.place_of(options, TaskContext.get(), is_sink=is_sink)
+            return write_once(options, client, clock, place, batches, token)
         batches = (each for each in batches if each.num_rows)
         if (first := next(batches, None)) is None:
             greet(options, client)
