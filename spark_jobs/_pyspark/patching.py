@@ -30,6 +30,10 @@ class Call:
         given = dict(zip(_parameters(self.function), self.arguments, strict=False)) | self.keywords
         return next((value for each, value in given.items() if each.lower() == name.lower()), None)
 
+    def extra_keywords(self) -> dict[str, Any]:
+        """Those that the function collects, as in `**options`."""
+        return {name: value for name, value in self.keywords.items() if name not in _parameters(self.function)}
+
 
 @functools.cache
 def _parameters(function: Callable[..., Any]) -> list[str]:
@@ -51,6 +55,8 @@ class Patch:
             yield
         except OptionError:
             raise
+        except ConnectionError:
+            pass  # the JVM is lost, which the program's own call reports
         except Exception as error:
             if not self._has_warned:
                 self._has_warned = True
