@@ -11,18 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from odradek._platform import IS_WINDOWS
-from odradek._platform.files import refuses_rename
 from odradek.log.files._seals import unseal
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import SWAP_SUFFIX
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._cuts import discard_snapshots_of
+from odradek.log.partition._holders import wait_for_holders
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.clock import pause
-
-_LOOK_MS = 20
 
 
 def replace_segments(
@@ -41,9 +37,7 @@ def replace_segments(
         for segment in old:
             segment.is_being_replaced = True
         unseal(log.directory, (segment.base_offset for segment in old))
-    while IS_WINDOWS and any(map(_is_held, (*new, *old))):  # or the renames would wait under the log's lock
-        check(log.topic_partition)
-        pause(log.env.clock, _LOOK_MS)
+    wait_for_holders(log, (*new, *old), lambda: check(log.topic_partition))
     with log.lock:
         check(log.topic_partition)
         segments = log.local.segments
@@ -75,8 +69,3 @@ def replace_segments(
     with log.lock:
         discard_snapshots_of(log, [segment for segment in old if segment.base_offset not in new_bases])
     on_step("done")
-
-
-def _is_held(segment: LogSegment) -> bool:
-    files = segment.records, segment.offset_index, segment.time_index, segment.txn_index
-    return any(refuses_rename(each.path) for each in files)

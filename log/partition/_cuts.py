@@ -28,6 +28,7 @@ from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.partition._damage import announce, drop_missing_from
+from odradek.log.partition._holders import wait_for_holders
 from odradek.log.partition._producer_replay import rebuild_producer_state
 from odradek.log.partition._scrubbing import scrub_segment
 from odradek.log.partition._start.events import Cutting, Placed
@@ -60,6 +61,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
     """
     if offset < 0:
         raise ValueError(f"cannot truncate {log.topic_partition} to the negative offset {offset}")
+    wait_for_holders(log, (each for each in log.local.segments if each.base_offset > offset))
     with log.io(f"truncating {log.topic_partition} to {offset}"), log.lock, ExitStack() as locks:
         local, end = log.local, log.log_end_offset
         if offset >= end:
@@ -133,6 +135,7 @@ def start_over(log: PartitionLog, offset: int, log_start_offset: int | None = No
     a prefix of the log, an empty log at its start, or the result. The log start offset becomes `log_start_offset`, or
     `offset`.
     """
+    wait_for_holders(log, log.local.segments)
     with log.io(f"truncating {log.topic_partition} fully to {offset}"), log.lock, log.files_lock:
         return _start_over(log, offset, log_start_offset, salvages=salvages)
 
@@ -155,6 +158,7 @@ def start_after_remote(
     if not 0 <= log_start_offset <= offset:
         raise LogError(f"{tp}: cannot continue at offset {offset} with the log start offset {log_start_offset}")
     remote = _RemoteState([each for each in epochs if each.start_offset < offset], decode_snapshot(producer_snapshot))
+    wait_for_holders(log, log.local.segments)
     with log.lock:
         if log.offline:
             raise log.offline_error()

@@ -11,6 +11,7 @@ from odradek.log.config import LogConfig
 from odradek.log.files.checkpoint import _read_start
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._cuts import discard_snapshots, sync_start
+from odradek.log.partition._holders import before_first_held
 from odradek.log.partition._locks import both_locks
 from odradek.log.partition._returned import keep_undeleted, keep_unloaded
 from odradek.log.partition.partition_log import PartitionLog
@@ -136,7 +137,8 @@ def delete_oldest(
 ) -> int:
     """Delete the oldest segments that `choose` names, after telling `advance` the new local log start offset.
 
-    Both are called under the log's lock. Returns the number of segments deleted.
+    Both are called under the log's lock. Returns the number of segments deleted. On Windows, a held segment and those
+    after it are left to a later run.
     """
     with ExitStack() as until_renamed:
         with both_locks(log):
@@ -152,9 +154,13 @@ def delete_oldest(
             assert first_kept is not None
             # The offset first: a crash between the two leaves segments below it, which go at the next run.
             advance(first_kept.base_offset)
+            if len(free := before_first_held(doomed)) < len(doomed):
+                doomed, first_kept = free, doomed[len(free)]
             segments.remove_below(first_kept.base_offset)
             snapshots = log.producers.forget_snapshots(segment.base_offset for segment in doomed)
         log.store_start()
+        if not doomed:
+            return 0
         keep_undeleted(log, doomed, first_kept.base_offset)
         # There may be thousands of files to rename, so appends go on meanwhile.
         log.local.remove_and_delete(doomed, asynchronously=True, reason=reason)
