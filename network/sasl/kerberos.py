@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from contextlib import contextmanager
 from typing import Any
 
+from odradek._platform import IS_WINDOWS, left_out
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import java_property
 from odradek.network.sasl.mechanism import SaslError
@@ -28,7 +29,9 @@ _SILENT = ("Success", "Unknown error")
 
 
 def library(environment: MutableMapping[str, str] | None = None) -> Any:
-    """The module `gssapi`, told where its configuration is. Raises `JaasError` without the extra."""
+    """The module `gssapi`, told where its configuration is. Raises `JaasError` without the extra, and on Windows."""
+    if IS_WINDOWS:
+        raise JaasError(left_out("Kerberos"))
     environment = os.environ if environment is None else environment
     file = java_property(environment, "java.security.krb5.conf")
     if file is not None:

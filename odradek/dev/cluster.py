@@ -31,6 +31,8 @@ REPLICATION_FACTOR = 3
 HOST = "127.0.0.1"
 _STOPPED = {"T", "Z"}
 _ANSWER_TIMEOUT_S = 30.0
+_PATHS = (".dir", ".dirs", ".file", ".location", ".path", ".paths", ".store", ".url")
+"""The endings of the settings that can hold a path."""
 
 
 class DevBroker:
@@ -79,9 +81,11 @@ class DevBroker:
             **(containers.broker_settings(broker_id, protocol, self.address) if containers else {}),
             **settings,
         }
-        text = "".join(f"{key}={value}\n" for key, value in properties.items())
         if IS_WINDOWS:  # a backslash is part of a path there, and no escape
-            text = text.replace("\\", "\\\\")
+            properties |= {
+                key: value.replace("\\", "\\\\") for key, value in properties.items() if key.endswith(_PATHS)
+            }
+        text = "".join(f"{key}={value}\n" for key, value in properties.items())
         write_private(self._config, text.encode())  # it may hold passwords
         self.process: ManagedProcess | None = None
         self.is_paused = False
