@@ -12,7 +12,7 @@ from contextlib import closing, suppress
 from typing import NamedTuple
 
 from odradek._platform import IS_WINDOWS
-from odradek._platform.files import os
+from odradek._platform.files import HeldError, os, waiting_at_most
 from odradek.log.errors import CorruptRecordError, InconsistentMetadataError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords, parse_batch
@@ -30,6 +30,7 @@ from odradek.log.files.names import (
     spare_dir_name,
 )
 from odradek.log.files.partition_metadata import PartitionMetadataFile
+from odradek.log.management.deletion import _PATIENCE_MS
 from odradek.log.management.dir_identity import LogDirLayoutError
 from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
@@ -114,7 +115,12 @@ class StrayReview:
 def apply_rename(directory: str, name: str) -> None:
     """One step of `StrayReview.plan`, durably. Raises `OSError`."""
     parent = os.path.dirname(directory)
-    os.rename(directory, os.path.join(parent, name))
+    try:
+        with waiting_at_most(_PATIENCE_MS):
+            os.rename(directory, os.path.join(parent, name))
+    except HeldError as error:
+        logger.warning("%s; the broker will start once its files are closed", error)
+        os.rename(directory, os.path.join(parent, name))
     fsync_directory(parent)
     if not name.endswith(DirectoryKind.DELETE):
         logger.warning("renamed %s to %s to preserve the partition's records", directory, name)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hmac
 import os
+import select
 import socket
 import sys
 from contextlib import suppress
@@ -15,15 +16,20 @@ from os import urandom
 
 assert sys.platform == "win32"
 
+from odradek.timer.clock import UnfrozenClock
+
 _HOST = "127.0.0.1"
 _TOKEN_BYTES = 16
-_TOKEN_S = 2.0
-"""The child sends its token as soon as it has connected."""
+_TIMEOUT_S = 2.0
+_MAX_CALLERS = 64
+"""Of those that have yet to send a token. The oldest makes room, since the child sends its token at once."""
 
 
 class Channel:
     def __init__(self) -> None:
         self._listener = socket.create_server((_HOST, 0))
+        self._listener.setblocking(False)
+        self._callers: list[socket.socket] = []
         self._token = urandom(_TOKEN_BYTES)
         self._ours: socket.socket | None = None
         self.name = str(self._listener.getsockname()[1])
@@ -32,26 +38,51 @@ class Channel:
 
     def connection(self, wait_s: float) -> socket.socket | None:
         """Until this call, the child's connection waits in the listener's backlog."""
-        with suppress(TimeoutError, BlockingIOError):
-            while self._ours is None:
-                self._listener.settimeout(wait_s)
-                self._admit(self._listener.accept()[0])
+        clock = UnfrozenClock()
+        deadline_ms = clock.monotonic_ms() + wait_s * 1000
+        while self._ours is None:
+            self._look()
+            if self._ours is not None or (left_ms := deadline_ms - clock.monotonic_ms()) <= 0:
+                break
+            select.select([self._listener, *self._callers], [], [], left_ms / 1000)
         return self._ours
 
     def close(self) -> None:
-        self._listener.close()
+        self._stop_listening()
         if self._ours is not None:
             self._ours.close()
 
-    def _admit(self, caller: socket.socket) -> None:
-        with suppress(OSError):
-            caller.settimeout(_TOKEN_S)
+    def _look(self) -> None:
+        """Accept the callers and read their tokens, without waiting for any."""
+        with suppress(BlockingIOError):
+            for _ in range(_MAX_CALLERS):
+                with suppress(ConnectionError):
+                    self._callers.append(self._listener.accept()[0])
+        self._callers = [each for each in self._callers if self._is_silent(each)]
+        while len(self._callers) > _MAX_CALLERS:
+            self._callers.pop(0).close()
+        if self._ours is not None:
+            self._stop_listening()
+
+    def _is_silent(self, caller: socket.socket) -> bool:
+        """A caller that is not silent is admitted or closed."""
+        try:
+            caller.setblocking(False)
             if hmac.compare_digest(caller.recv(_TOKEN_BYTES), self._token):
+                caller.settimeout(_TIMEOUT_S)
                 caller.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 self._ours = caller
-                self._listener.close()
-                return
+                return False
+        except BlockingIOError:
+            return True
+        except OSError:
+            pass
         caller.close()
+        return False
+
+    def _stop_listening(self) -> None:
+        for each in (self._listener, *self._callers):
+            each.close()
 
 
 def open_channel(name: str) -> socket.socket:

@@ -42,7 +42,7 @@ _limit_ms = ContextVar("limit_ms", default=math.inf)
 
 @contextmanager
 def waiting_at_most(limit_ms: int) -> Iterator[None]:
-    token = _limit_ms.set(limit_ms)
+    token = _limit_ms.set(min(limit_ms, _limit_ms.get()))
     try:
         yield
     finally:
@@ -63,7 +63,7 @@ def patiently(call: Callable[[], T], path: str, removed: Sequence[str] = ()) -> 
                 raise
             if waited_ms >= _limit_ms.get():
                 raise HeldError(f"{plain_path(path)} is in use") from error
-            if error.winerror in _OF_A_HOLDER or any(map(_is_open, removed)):
+            if error.winerror in _OF_A_HOLDER or any(map(is_open, removed)):
                 held_ms = waited_ms
             elif waited_ms - held_ms > _DOUBT_MS:
                 raise
@@ -105,7 +105,7 @@ def discard_tree(path: str | os.PathLike[str]) -> None:
         pause(SystemClock(), _MAX_PAUSE_MS)
 
 
-def _is_open(path: str) -> bool:
+def is_open(path: str) -> bool:
     """Whether anybody has this file open, or one in this folder."""
     with suppress(OSError), os.scandir(path) as entries:
         return any(_conflicts(each.path, 0) for each in entries)

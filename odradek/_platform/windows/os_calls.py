@@ -23,7 +23,7 @@ import winerror
 
 from odradek._platform.errors import HeldError
 from odradek._platform.windows.errors import checked
-from odradek._platform.windows.holders import SHARE_ALL, patiently
+from odradek._platform.windows.holders import SHARE_ALL, is_open, patiently, refuses_rename, waiting_at_most
 from odradek._platform.windows.paths import long_path
 
 Path = str | os.PathLike[str]
@@ -49,6 +49,8 @@ PATHS: dict[int, str] = {}
 """The path with which each descriptor was opened last. Windows would tell it only after a hung call on that descriptor
 has returned. Lock-free: each use is one operation."""
 _deletions = itertools.count()
+_REMOVAL_MS = 500
+"""How long `unlink` waits for the holder of a file whose name is already free."""
 
 
 def __getattr__(name: str) -> Any:
@@ -129,16 +131,33 @@ def replace(source: Path, target: Path) -> None:
     patiently(partial(os.replace, *names), names[0], names)
 
 
-rename = replace
+def rename(source: Path, target: Path) -> None:
+    """Unlike `replace`, it is not atomic: a target that is an open file is deleted first."""
+    old, new = os.fspath(source), os.fspath(target)
+
+    def attempt() -> None:
+        try:
+            os.replace(old, new)
+        except PermissionError:
+            if refuses_rename(old) or not (os.path.isfile(new) and is_open(new)):
+                raise
+            with suppress(FileNotFoundError):
+                unlink(new)
+            os.replace(old, new)
+
+    patiently(attempt, old, (old, new))
 
 
 def unlink(path: Path) -> None:
-    """A deleted file may keep its name until its last handle is closed, so it gets another one first."""
+    """A deleted file may keep its name until its last handle is closed, so it gets another one first.
+
+    A mapped file can be renamed but not deleted. A broker removes what is left at its start, and with its folder.
+    """
     if os.path.isdir(path):
         raise IsADirectoryError(0, "Is a directory", os.fspath(path))
     aside = os.path.join(long_path(os.path.dirname(path)), f"{os.getpid()}-{next(_deletions)}.deleted")
     replace(path, aside)
-    with suppress(HeldError, FileNotFoundError):  # a broker removes such files at its start, and with their folder
+    with suppress(HeldError, FileNotFoundError), waiting_at_most(_REMOVAL_MS):
         patiently(partial(os.unlink, aside), aside, [aside])
 
 

@@ -12,7 +12,7 @@ import time
 
 import psutil
 import pytest
-from support import eventually, have_ended, hold
+from support import eventually, have_ended, hold, python
 
 from odradek._platform import processes
 from odradek._platform.files import HeldError, fcntl, long_path, os, plain_path, waiting_at_most
@@ -74,6 +74,48 @@ def test_a_rename_outwaits_its_holder(tmp_path, held):
     assert [each.read_text() for each in tmp_path.iterdir()] == ["source"]
 
 
+def test_a_rename_takes_the_name_of_an_open_file_but_not_before_its_source_is_free(file, tmp_path):
+    target, fd = file
+    os.pwrite(fd, b"old", 0)
+    (source := tmp_path / "source").write_bytes(b"new")
+    with waiting_at_most(50):
+        with pytest.raises(HeldError):
+            os.replace(source, target)
+        with hold(source), pytest.raises(HeldError):
+            os.rename(source, target)
+        assert target.read_bytes() == b"old"
+        os.rename(source, target)
+    assert (target.read_bytes(), os.pread(fd, 3, 0)) == (b"new", b"old")
+
+
+def test_the_name_of_a_mapped_file_is_free_once_it_is_deleted(tmp_path, monkeypatch):
+    def refuse(path):  # Wine would delete it
+        raise OSError(0, "Access is denied", path, 5)
+
+    (path := tmp_path / "mapped").touch()
+    with monkeypatch.context() as patch:
+        patch.setattr(real_os, "unlink", refuse)
+        os.unlink(path)
+    assert [each.suffix for each in tmp_path.iterdir()] == [".deleted"]
+
+
+def test_a_start_names_the_folder_that_it_waits_for(tmp_path):
+    program = """
+import os
+from odradek._platform.files import waiting_at_most
+from odradek.log.management import strays
+os.mkdir("held-0")
+file = open("held-0/file", "w")
+strays.logger.addFilter(lambda record: print(record.getMessage()) or file.close())
+with waiting_at_most(10_000):
+    strays.apply_rename(os.path.abspath("held-0"), "held-0.1-delete")
+"""
+    assert python(program, directory=tmp_path).endswith(
+        "held-0 is in use; the broker will start once its files are closed"
+    )
+    assert real_os.listdir(tmp_path) == ["held-0.1-delete"]
+
+
 def test_a_lock_excludes_others_but_lets_them_read(tmp_path):
     (path := tmp_path / "lock").write_text("note")
     with path.open() as other:
@@ -112,6 +154,32 @@ def test_a_channel_admits_only_the_holder_of_its_token(monkeypatch):
         with processes.open_channel(channel.name) as child:
             channel.connection(5).sendall(b"x")
             assert child.recv(1) == b"x"
+
+
+def test_a_channel_waits_for_no_silent_caller_and_keeps_a_slow_child():
+    with contextlib.ExitStack() as stack:
+        channel = stack.enter_context(contextlib.closing(processes.Channel()))
+        address = "127.0.0.1", int(channel.name)
+        callers = []
+        for _ in range(70):
+            callers.append(stack.enter_context(socket.create_connection(address, 30)))
+            assert channel.connection(0) is None
+        assert callers[0].recv(1) == b""  # it has made room
+        callers[-1].sendall(bytes.fromhex(*channel.environment.values()))
+        channel.connection(30).sendall(b"x")
+        assert (callers[-1].recv(1), callers[-2].recv(1)) == (b"x", b"")
+
+
+def test_a_channel_outlasts_a_caller_that_resets_its_connection(monkeypatch):
+    def reset(_):
+        patch.undo()
+        raise ConnectionResetError
+
+    with contextlib.closing(processes.Channel()) as channel, pytest.MonkeyPatch.context() as patch:
+        monkeypatch.setattr(real_os, "environ", dict(channel.environment))
+        patch.setattr(socket.socket, "accept", reset)
+        with processes.open_channel(channel.name):
+            assert channel.connection(30) is not None
 
 
 SERVER = """
