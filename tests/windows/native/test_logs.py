@@ -115,11 +115,11 @@ def test_compaction_waits_for_a_holder_without_stopping_writes(cluster):
     assert values(cluster, "prices") == [*(b"%10000d" % number for number in range(491, 500)), b"last"]
 
 
-def test_retention_waits_for_a_holder_without_stopping_writes(cluster):
+def test_retention_leaves_a_held_segment_for_later(cluster):
     cluster.create_topic("sized", config={"segment.bytes": 1 << 20, "retention.bytes": 1 << 20})
     with hold(data_of(cluster) / "sized-0" / FIRST_SEGMENT):
         fill(cluster, "sized", 4)
-        eventually(lambda: "sized-0: deleting segments" in cluster.logs(0))
+        eventually(lambda: b"%10000d" % 0 not in values(cluster, "sized"))
         cluster.produce("sized", "last")
         assert FIRST_SEGMENT in segments(cluster, "sized")
     eventually(lambda: len(segments(cluster, "sized")) <= 2)
@@ -134,7 +134,7 @@ def test_old_records_expire(cluster):
     assert values(cluster, "visits") == [b"new"]
 
 
-def test_a_program_that_keeps_a_file_open_delays_only_that_topic(cluster):
+def test_a_held_topic_is_deleted_at_once_and_recreated_when_its_file_is_closed(cluster):
     cluster.create_topic("held")
     cluster.produce("held", "old")
     with ThreadPoolExecutor() as pool:
