@@ -12,7 +12,6 @@ from collections.abc import Iterable, Sequence
 from odradek.controller._portions import Portions
 from odradek.controller.core import ControllerCore
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
-from odradek.controller.zk.payloads import PartitionState
 from odradek.log.topic_partition import TopicPartition
 
 
@@ -31,8 +30,8 @@ def take_offline(
     with core.batch.outbox.gathering():
         while portion := portions.take():
             before = {each: context.leadership.get(each) for each in portion}
-            results = core.partitions._elect_waiting(portion)
-            elected = {each for each, result in results.items() if isinstance(result, PartitionState)}
+            core.partitions._elect_waiting(portion)
+            elected = {each for each, state in before.items() if context.leadership.get(each) != state}
             leaving = [replica for each in portion for replica in gone_of.get(each, ())]
             core.replicas.change(leaving, ReplicaStatus.OFFLINE, _elected=elected)
             unannounced = (

@@ -1,7 +1,8 @@
 """Turns what the batches have collected into requests. Only the event thread calls this module.
 
 A batch is sent at its end, unless batches are being gathered. A broker then gets at most one LeaderAndIsr,
-UpdateMetadata and StopReplica for all of them, with the last state of each partition.
+UpdateMetadata and StopReplica for all of them, with the last state of each partition. So the batches of one gathering
+must not create or delete what another of them names.
 """
 
 from __future__ import annotations

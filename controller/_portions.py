@@ -6,7 +6,7 @@ their responses to an UpdateMetadata request. That only orders the work, so a mi
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from math import inf
 from typing import Final
 
@@ -41,6 +41,9 @@ class Portions:
 
     def __bool__(self) -> bool:
         return bool(self._left)
+
+    def __iter__(self) -> Iterator[TopicPartition]:
+        return iter(self._left)
 
     def take(self) -> list[TopicPartition]:
         self._read_responses()

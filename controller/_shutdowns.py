@@ -62,6 +62,9 @@ class Shutdown(Series):
         self._note_stopping()
         return self._still_led(self.portion)
 
+    def awaited(self) -> set[int]:
+        return super().awaited() | {self._broker} & self._core.context.brokers.keys()
+
     def rule(self, states: States) -> Elections:
         return self._core.partitions.controlled_shutdown_rule()(
             {each: states[each] for each in self._still_led(states)}

@@ -171,9 +171,10 @@ class IsrChanges:
             return ErrorCode.INVALID_UPDATE_VERSION
         if wanted.recovery_state == RECOVERING and (len(wanted.isr) > 1 or current.recovery_state == RECOVERED):
             return ErrorCode.INVALID_REQUEST
-        if not all(self._core.context.is_live(broker) for broker in wanted.isr):
+        # A stopping broker joins no ISR, but stays in one until its stop has come to that partition.
+        brokers, is_live = self._core.context.brokers, self._core.context.is_live
+        if not all(broker in brokers if broker in current.isr else is_live(broker) for broker in wanted.isr):
             return ErrorCode.INELIGIBLE_REPLICA if version >= 2 else ErrorCode.OPERATION_NOT_ATTEMPTED
-        brokers = self._core.context.brokers
         if any(brokers[broker].epoch != epoch for broker, epoch in wish.epochs.items()):
             # It has been away since the leader found it in sync, and may have lost what it had. Apache Kafka's
             # controller checks this with KRaft only, and its leaders send epochs to no other.

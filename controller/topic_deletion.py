@@ -89,7 +89,7 @@ class TopicDeletion:
         if failed:
             topics = {item.partition.topic for item in failed}
             logger.debug("Deletion failed for replicas %s", failed)
-            self._core.replicas.change(failed, ReplicaStatus.DELETION_INELIGIBLE)
+            self._postpone(failed)
             self.mark_ineligible(topics, "replica deletion failed")
             self.resume()
 
@@ -123,11 +123,19 @@ class TopicDeletion:
                     waiting.add(topic)
                 elif context.replica_state(replica) is not ReplicaStatus.DELETION_SUCCESSFUL:
                     stop.append(replica)
-        machine.change(dead, ReplicaStatus.DELETION_INELIGIBLE)
+        self._postpone(dead)
         machine.change(stop, ReplicaStatus.OFFLINE)
         machine.change(stop, ReplicaStatus.DELETION_STARTED)
         if waiting:
             self.mark_ineligible(waiting, "offline replicas")
+
+    def _postpone(self, replicas: list[PartitionReplica]) -> None:
+        """Those of a stopping broker are still online if its stop has yet to come to them."""
+        context, machine = self._core.context, self._core.replicas
+        machine.change(
+            [each for each in replicas if context.replica_state(each) is ReplicaStatus.ONLINE], ReplicaStatus.OFFLINE
+        )
+        machine.change(replicas, ReplicaStatus.DELETION_INELIGIBLE)
 
     def _complete(self, topic: str) -> None:
         """All replicas are gone: remove the topic from ZooKeeper, the request for it last.

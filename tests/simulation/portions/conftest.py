@@ -86,7 +86,11 @@ class ManyPartitions(Scripted):
 @pytest.fixture
 def start(tmp_path, caplog):
     def start(order=(4, 1, 2, 3), settings=None):
-        config = CONFIG | {"zookeeper.session.timeout.ms": "6000"} | (settings or {})
+        config = (
+            CONFIG
+            | {"zookeeper.session.timeout.ms": "6000", "controller.socket.timeout.ms": "30000"}
+            | (settings or {})
+        )
         site = ManyPartitions(stack.enter_context(Cluster(0, tmp_path, 4, config)), Counter())
         site.caplog, site.partitions = caplog, [TP]
         site.patch(_portions, "SIZE", 4)

@@ -7,12 +7,15 @@ import pytest
 
 from odradek.broker.api import update_metadata
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.controller import _portions
+from odradek.controller.zk import paths
 from odradek.controller.zk.client import ZkClient
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tests.simulation.isolated.site import PatientWriter
 from tests.simulation.real.scripted_site import TP
+from tests.simulation.zookeeper import ModelSession
 from tests.support import wire
 
 ORDERS = {"running": (4, 1, 2, 3), "new": (1, 4, 2, 3)}
@@ -141,6 +144,18 @@ def test_so_does_one_that_has_no_roles_for_its_registration(start, how):
     site.pause(500)
     assert sorted(site.requests(3)[0]) == sorted(site.partitions)
     assert len(site.requests(2)[0]) == 4
+
+
+def test_a_new_controller_announces_the_partitions_that_it_creates_as_new(start):
+    site = start(ORDERS["new"])
+    elect_broker_4_next(site)
+    site.cluster.runtime.pause(site.cluster.brokers[1].process)
+    zk, told, create_log = ZkClient(ModelSession(site.cluster.zookeeper)), [], ReplicaManager.create_log
+    zk.create_recursive(paths.topic("new"), b'{"version":1,"partitions":{"0":[1,2,3]}}')
+    site.patch(ReplicaManager, "create_log", lambda *given, **named: told.append(named) or create_log(*given, **named))
+    site.kill(1)
+    site.wait(lambda: len(told) == 2)
+    assert [each["is_new"] for each in told] == [True, True]
 
 
 def test_the_next_controller_completes_what_one_has_written_but_not_announced(site):

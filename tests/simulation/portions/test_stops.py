@@ -9,11 +9,14 @@ from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
 from odradek.controller import _series
 from odradek.controller._drains import Drains
+from odradek.controller.zk import paths
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
+from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.simulation.planned.writers import Writer
 from tests.simulation.real.scripted_site import TP
+from tests.support import wire
 
 
 def drains_of(site):
@@ -107,12 +110,42 @@ def test_the_rest_drains_together_after_a_portion_that_a_broker_leaves_unanswere
     assert all(1 not in each.isr for each in site.states().values())
 
 
-def test_and_after_its_patience(site):
+@pytest.mark.parametrize(("timeout_ms", "patience_ms"), [(30_000, 2_000), (3_000, 20_000)])
+def test_and_after_its_patience(start, timeout_ms, patience_ms):
+    site = start(settings={"controller.socket.timeout.ms": str(timeout_ms)})
     sizes = drains_of(site)
-    site.patch(_series, "PATIENCE_MS", 2_500)
-    slow_roles(site, 1_000)
+    site.patch(_series, "PATIENCE_MS", patience_ms)
+    slow_roles(site, 300)
     site.stop(1)
-    assert (set(sizes[:-1]), sizes[-1] > 4, sum(sizes)) == ({4}, True, 25)
+    assert (set(sizes[:-1]), sizes[-1] > 4, sum(sizes), warnings(site)) == ({4}, True, 25, [])
+
+
+def test_a_whole_cluster_stops_without_waiting_for_portions(site):
+    for number in (1, 2, 3):
+        site.cluster.brokers[number].stop()
+    assert site.cluster.runtime.poll(lambda: site.up == [4], 700)
+
+
+def test_a_leader_shrinks_an_isr_that_still_has_the_stopping_broker(start):
+    site = start(settings={"replica.lag.time.max.ms": "1000"})
+    last = TopicPartition("idle", 1)
+    site.patch(_series.Series, "_begin_portion", lambda *_: True)  # the stop comes to no partition
+    order_stop(site, 1)
+    site.manager(3).fetchers.remove([last])
+    request = wire.produce_request(last.topic, wire.batch([b"x"]), partition=last.partition)
+    assert site.answer(site.send(2, request, 9)).codes == set()
+    assert set(site.cluster.state_of(last).isr) == {1, 2}
+
+
+def test_a_topic_is_deleted_during_a_stop(site):
+    slow_roles(site, 100)
+    site.cluster.brokers[1].stop()
+    site.pause(300)
+    site.send(4, DeleteTopicsRequest(topic_names=["idle"], timeout_ms=100), 3)
+    site.wait(lambda: not site.cluster.brokers[1].up)
+    site.start(1)
+    site.wait(lambda: paths.topic("idle") not in site.cluster.zookeeper.nodes)
+    assert not [each for each in warnings(site) if "cannot go from" in each]
 
 
 def test_a_repeated_request_joins_the_running_stop(site):
