@@ -80,7 +80,7 @@ class Program:
             stem = os.path.join(self._directory, new_token())
             run = Run(options, stem, "" if is_awaited else str(ended), self._forget)
             self._runs.add(run)
-        self.sigterm.intercept()
+            self.sigterm.intercept()
         return run
 
     def exit(self) -> None:
@@ -90,6 +90,12 @@ class Program:
     def _forget(self, run: Run) -> None:
         with self._lock:
             self._runs.discard(run)
+            if self._runs:
+                return
+            self._remove_directory()
+            # A container's first process would ignore the signal, and go on writing until SIGKILL comes.
+            if os.getpid() != 1:
+                self.sigterm.release()
 
     def _end(self, limit_ms: int) -> None:
         clock = SystemClock()
@@ -103,8 +109,13 @@ class Program:
             run.end()
         if not all(run.wait(max(0, deadline - clock.monotonic_ms()) / 1000) for run in runs):
             warn_of_open_transactions([], f"the program is ending, and has waited {limit_ms // 1000} s for the brokers")
+        with self._lock:
+            self._remove_directory()
+
+    def _remove_directory(self) -> None:
         if self._directory is not None:
             shutil.rmtree(self._directory, ignore_errors=True)
+        self._directory = None
 
 
 def _touch(file: Path) -> None:

@@ -29,7 +29,7 @@ def own(*_):
 sigterm = Sigterm(lambda: say("aborted"))
 """
 WRITES = """
-import os, signal, sys, time
+import ctypes, os, signal, sys, time
 from odradek.spark_jobs._pyspark import program
 
 def abort(_, tokens):
@@ -86,6 +86,25 @@ def test_a_handler_of_c_code_is_left_alone(run):
     assert (code, said, "in terminate" in errors) == (-signal.SIGTERM, [], True)
 
 
+@pytest.mark.parametrize(
+    ("install", "outcome"),
+    [("signal.signal(15, own)", (0, ["own"], False)), ("faulthandler.register(15)", (0, ["alive"], True))],
+    ids=["Python", "faulthandler"],
+)
+def test_a_later_handler_survives_a_fork_and_the_release(run, install, outcome):
+    text = f"""
+        sigterm.intercept()
+        {install}
+        if os.fork():
+            sys.exit(os.waitstatus_to_exitcode(os.wait()[1]))
+        sigterm.release()
+        signal.raise_signal(15)
+        say("alive")
+    """
+    code, said, errors = run(SIGTERM, text)
+    assert (code, said, "most recent call first" in errors) == outcome
+
+
 def test_a_forked_child_ends_at_once_and_alone(run):
     text = """
         sigterm.intercept()
@@ -121,3 +140,45 @@ def test_the_jvm_starts_no_write_after_the_programs_end(run, tmp_path):
     assert (code, aborted, os.path.exists(os.path.dirname(stem))) == (0, "aborted", False)
     with pytest.raises(ProgramEndedError):
         Unfinished(stem, ended=ended).add("late")
+
+
+def test_a_program_whose_writes_are_done_ends_even_while_it_holds_the_gil(run, tmp_path):
+    text = """
+        for each in [write(0), write(0)]:
+            each.end()
+            each.wait()
+        sys.setswitchinterval(60)
+        libc = ctypes.PyDLL(None)
+        libc.kill(os.getpid(), signal.SIGTERM)
+        libc._exit(0)
+    """
+    assert run(WRITES, text) == (-signal.SIGTERM, ["aborted"] * 2, "")
+    assert not list(tmp_path.glob("odradek-writes-*"))
+
+
+@pytest.mark.parametrize("is_overlapping", [True, False], ids=["beside another", "after another"])
+def test_the_end_of_one_write_leaves_the_next_protected(run, is_overlapping):
+    text = f"""
+        first = write(0)
+        {"write(0)" if is_overlapping else ""}
+        first.end()
+        first.wait()
+        {"" if is_overlapping else "write(0)"}
+        os.kill(os.getpid(), signal.SIGTERM)
+        time.sleep(30)
+    """
+    assert run(WRITES, text) == (-signal.SIGTERM, ["aborted"] * 2, "")
+
+
+def test_a_containers_first_process_notices_the_signal_between_two_writes(run):
+    text = """
+        import threading
+        pid, kill, raised = os.getpid(), os.kill, threading.Event()
+        os.getpid, os.kill = lambda: 1, lambda *_: raised.set()
+        (first := write(0)).end()
+        first.wait()
+        kill(pid, signal.SIGTERM)
+        raised.wait()
+        print(os.path.exists(first.internal_options[program.ENDED_OPTION]))
+    """
+    assert run(WRITES, text) == (0, ["aborted", "True"], "")
