@@ -123,6 +123,8 @@ class AbortCheck(_IndexCheck):
         super().__init__(ENTRY, stored or b"", offsets, is_growing)
         self.open = dict(opened)
         self._remains = remains
+        self._first_batches: dict[int, int] = {}
+        """Of the open transactions, the first in this segment."""
         self._last_batches: dict[int, int] = {}
         self._last_markers: dict[int, int] = {}
 
@@ -138,29 +140,47 @@ class AbortCheck(_IndexCheck):
         producer, offset = batch.producer_id, batch.last_offset
         if not batch.is_control:
             self.open.setdefault(producer, batch.base_offset)
+            self._first_batches.setdefault(producer, batch.base_offset)
             self._last_batches[producer] = offset
             return
         marker = next(iter_records(batch), None)
-        first, earlier = self.open.pop(producer, None), self._last_markers.get(producer, -1)
-        self._last_markers[producer] = offset
-        if marker is None or control_type_of(marker.key) is not ControlType.ABORT:
+        is_abort = marker is not None and control_type_of(marker.key) is ControlType.ABORT
+        stored = None if self._entry is None else AbortedTxn(*self._entry[1:])
+        is_right = True
+        if is_abort and stored is not None and stored.last_offset == offset and not self._fits(stored, producer):
+            self._forget_removed()
+            is_right = self._fits(stored, producer)
+        first, self._last_markers[producer] = self.open.pop(producer, None), offset
+        self._first_batches.pop(producer, None)
+        if not is_abort:
             return
         stable = min(self.open.values(), default=offset + 1)
         if first is not None:
             self._built += ENTRY.pack(VERSION, producer, first, offset, stable)
-        stored = None if self._entry is None else AbortedTxn(*self._entry[1:])
         if self._entry is None or stored is None or stored.last_offset > offset:
             if first is not None and (self._last_batches.get(producer, -1) >= first or self._remains(producer, first)):
                 self._fail(f"lacks the entry for the ABORT marker at {offset}")
         elif stored.last_offset == offset:
-            begins_right = earlier < stored.first_offset <= (offset if first is None else first)
-            ends_searches_early = min(stored.last_stable_offset, offset + 1) > stable
-            if self._entry[0] != VERSION or stored.producer_id != producer or not begins_right or ends_searches_early:
+            if self._entry[0] != VERSION or not is_right:
                 self._fail(f"the entry for the ABORT marker at {offset} does not match the log")
             else:
                 self._entry = next(self._entries, None)
         else:
             self._fail_for_surplus(stored.last_offset)
+
+    def _fits(self, stored: AbortedTxn, producer: int) -> bool:
+        """Whether it is the entry of the producer's open transaction, which its marker is about to end."""
+        offset = stored.last_offset
+        begins_right = self._last_markers.get(producer, -1) < stored.first_offset <= self.open.get(producer, offset)
+        stable = min((first for each, first in self.open.items() if each != producer), default=offset + 1)
+        return stored.producer_id == producer and begins_right and min(stored.last_stable_offset, offset + 1) <= stable
+
+    def _forget_removed(self) -> None:
+        """A snapshot can name a transaction whose records and marker compaction has removed. Asking reads segments."""
+        for producer, first in list(self.open.items()):
+            if first != self._first_batches.get(producer) and not self._remains(producer, first):
+                del self.open[producer]
+        self.open = self._first_batches | self.open
 
     def _fail_for_surplus(self, offset: int) -> None:
         self._fail(f"names an ABORT marker at {offset}, which is not in the segment")
