@@ -5,14 +5,16 @@
 A producer sends keyed JSON of about 230 bytes to 24 partitions with three replicas on three brokers. Each record is
 timed from when it was due until a consumer of the same library has it. One side runs at a time. The parts are:
 
-    loads       five loads with each client; "100 records and a flush" is due five times a second
-    tls         the same with librdkafka over TLS and SCRAM
-    distance    the same with librdkafka, and with 2 ms added to each round trip between the brokers
-    rate        the highest rate that librdkafka sustains with a p99 under 250 ms
-    curve       librdkafka at 2,000 to 64,000 records a second, each for a third of `--sustain`, with its requests' size
-    commits     asynchronous commits of single records, on three brokers and on one
-    partitions  100 records a second on one broker, with two librdkafka consumers that each read all partitions
-    duplicates  the records that librdkafka stores twice or loses in three faults
+    loads         five loads with each client; "100 records and a flush" is due five times a second
+    tls           the same with librdkafka over TLS and SCRAM
+    distance      the same with librdkafka, and with 2 ms added to each round trip between the brokers
+    rate          the highest rate that librdkafka sustains with a p99 under 250 ms
+    curve         librdkafka at 2,000 to 64,000 records a second, each for a third of `--sustain`, with request sizes
+    commits       asynchronous commits of single records, on three brokers and on one
+    partitions    100 records a second on one broker, with two librdkafka consumers that each read all partitions
+    transactions  six records and an offset in each, from one worker and from eight, with librdkafka and Java; a row
+                  with a short `retry.backoff.ms`, and the side no-holds, show the share of the client's backoff
+    duplicates    the records that librdkafka stores twice or loses in three faults
 
 CPU time is a share of one core. Other work is a share of the machine, and above 5% it invalidates a timed row, as do a
 JVM's compilers; such a row's window is repeated. A note says when a client may be the limit: the producer sent a tenth
@@ -30,13 +32,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from benchmarks.matrix._clusters import Variant
-from benchmarks.ordinary._parts import STAGES, Plan, Stage, warm
+from benchmarks.ordinary._parts import STAGES, Plan, Stage
 from benchmarks.ordinary._results import Results
-from benchmarks.ordinary._sides import running, variant_named
+from benchmarks.ordinary._sides import KAFKA_4, running, variant_named
 from benchmarks.ordinary._window import LIBRARIES, Clients, Timing
 
 _PARTS = list(dict.fromkeys(name for stage in STAGES for name in stage.parts))
-_WINDOWS = ("loads", "tls", "distance", "partitions")
+_WINDOWS = ("loads", "tls", "distance", "partitions", "transactions")
 """The parts whose rows are short enough to repeat."""
 
 
@@ -52,7 +54,10 @@ def _some_of(known: Sequence[str]) -> Callable[[str], list[str]]:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
-    sides = "comma-separated: kafka, odradek, a commit, or this tree with two-disks, memory-pool or depth-N"
+    sides = (
+        "comma-separated: kafka, kafka-4 (4.4.0, only for transactions), odradek, a commit, "
+        "or this tree with two-disks, memory-pool, no-holds or depth-N"
+    )
     add("--sides", default="kafka,odradek", help=sides)
     add("--parts", type=_some_of(_PARTS), default=_PARTS[:-1], help="comma-separated (all but duplicates)")
     add("--clients", type=_some_of(LIBRARIES), default=LIBRARIES, help=f"of the loads ({','.join(LIBRARIES)})")
@@ -69,8 +74,8 @@ def _parser() -> argparse.ArgumentParser:
 
 def _run(variant: Variant, stage: Stage, parts: Sequence[str], plan: Plan, results: Results, attempts: int) -> None:
     with results.guarded(f"{variant.name}, {', '.join(parts)}"), running(variant, stage.brokers) as side:
-        if stage.is_timed:
-            warm(side, plan)
+        if stage.warm:
+            stage.warm(side, plan)
         for part in parts:
             with results.guarded(f"{side.name}, {part}"):
                 for row, work in stage.parts[part](side, plan):
@@ -83,9 +88,12 @@ def main(arguments: Sequence[str] | None = None) -> None:
     options = parser.parse_args(arguments)
     if min(options.seconds, options.sustain, options.attempts, options.fault_rate) <= 0:
         parser.error("--seconds, --sustain, --attempts and --fault-rate must be positive")
+    names = options.sides.split(",")
+    if KAFKA_4.name in names and set(options.parts) != {"transactions"}:
+        parser.error(f"the side {KAFKA_4.name} needs --parts transactions")
     with tempfile.TemporaryDirectory(prefix="ordinary-") as directory, closing(Clients(Path(directory))) as clients:
         try:
-            variants = [variant_named(name, Path(directory)) for name in options.sides.split(",")]
+            variants = [KAFKA_4 if name == KAFKA_4.name else variant_named(name, Path(directory)) for name in names]
         except ValueError as error:
             parser.error(str(error))
         try:

@@ -13,6 +13,7 @@ from benchmarks.ordinary._duplicates import FAULTS
 from benchmarks.ordinary._results import Figures
 from benchmarks.ordinary._search import highest_rate
 from benchmarks.ordinary._sides import PARTITIONS, Side
+from benchmarks.ordinary._transactions import TRANSACTIONAL_LIBRARIES, Service, transactions
 from benchmarks.ordinary._window import Clients, Load, Timing, TooSlow
 from benchmarks.rounds import log
 
@@ -21,6 +22,7 @@ _LOADS = (_LIGHT, Load(500, burst=100), Load(1000), Load(3000), _HEAVY)
 _CURVE = (2000, 4000, 8000, 16_000, 32_000, 64_000)
 _LIMIT_MS = 250
 _ROUND_TRIP_S = 0.002
+_SERVICE_PARTITIONS = 6
 
 Rows = Iterator[tuple[str, Callable[[], Figures]]]
 """The name of each row and its measurement, which must run before the next row is taken."""
@@ -36,7 +38,7 @@ class Plan:
     fault_rate: int
 
 
-def warm(side: Side, plan: Plan) -> None:
+def _warm_loads(side: Side, plan: Plan) -> None:
     """Every side gets its offsets topic, and then a JVM gets heavy and light loads of each kind in turn."""
     with side.topic() as topic:
         commits(side, topic, Timing(0.1, 0))
@@ -50,14 +52,29 @@ def warm(side: Side, plan: Plan) -> None:
         steps = [partial(commits, side, topic, Timing(4, 0))]
         for load in loads:
             steps.append(partial(plan.clients.window, side, topic, load, Timing(6 if load.rate > 1000 else 2, 0, 0)))
-        log(f"warming {side.name} for {seconds:.0f} s")
-        end, turns = time.monotonic() + seconds, itertools.cycle(steps)
-        side.set_compiler_niceness(-5)
-        try:
-            while time.monotonic() < end:
-                next(turns)()
-        finally:
-            side.set_compiler_niceness(0)
+        _in_turn(side, steps, seconds)
+
+
+def _warm_transactions(side: Side, plan: Plan) -> None:
+    """Many workers that hardly back off keep a JVM busy. Other sides get a tenth of the time, for the Java client."""
+    seconds = plan.warm_up_s if side.is_jvm else plan.warm_up_s / 10
+    services = [Service(each, 16, backoff_ms=5) for each in TRANSACTIONAL_LIBRARIES if each in plan.libraries]
+    with side.topic(_SERVICE_PARTITIONS) as topic:
+        # With a short backoff, librdkafka can hang while Kafka creates its internal topics.
+        transactions(plan.clients, side, topic, Service("librdkafka", 1), 0)
+        steps = [partial(transactions, plan.clients, side, topic, each, seconds / 7) for each in services]
+        _in_turn(side, steps, seconds if steps else 0)
+
+
+def _in_turn(side: Side, steps: Sequence[Callable[[], object]], seconds: float) -> None:
+    log(f"warming {side.name} for {seconds:.0f} s")
+    end, turns = time.monotonic() + seconds, itertools.cycle(steps)
+    side.set_compiler_niceness(-5)
+    try:
+        while time.monotonic() < end:
+            next(turns)()
+    finally:
+        side.set_compiler_niceness(0)
 
 
 def _loads(side: Side, plan: Plan) -> Rows:
@@ -137,6 +154,15 @@ def _partitions(side: Side, plan: Plan) -> Rows:
         yield f"{count} partitions", partial(window, count)
 
 
+def _transactions(side: Side, plan: Plan) -> Rows:
+    """The rows of one worker come first, because they leave a JVM's compilers room to finish."""
+    with side.topic(_SERVICE_PARTITIONS) as topic:
+        for workers, backoff_ms in ((1, None), (1, 1), (8, None)):
+            for library in (each for each in TRANSACTIONAL_LIBRARIES if each in plan.libraries):
+                service = Service(library, workers, backoff_ms)
+                yield str(service), partial(transactions, plan.clients, side, topic, service, plan.timing.seconds)
+
+
 def _duplicates(side: Side, plan: Plan) -> Rows:
     for name, fault in FAULTS.items():
         yield f"{name}, {plan.fault_rate:,} a second", partial(fault, side.cluster, plan.fault_rate)
@@ -148,7 +174,7 @@ class Stage:
 
     brokers: int
     parts: dict[str, Callable[[Side, Plan], Rows]]
-    is_timed: bool = True
+    warm: Callable[[Side, Plan], None] | None = _warm_loads
 
 
 STAGES = (
@@ -156,5 +182,6 @@ STAGES = (
         3, {"loads": _loads, "tls": _tls, "commits": _commits, "rate": _rate, "curve": _curve, "distance": _distance}
     ),
     Stage(1, {"commits": _commits, "partitions": _partitions}),
-    Stage(3, {"duplicates": _duplicates}, is_timed=False),
+    Stage(3, {"transactions": _transactions}, _warm_transactions),
+    Stage(3, {"duplicates": _duplicates}, warm=None),
 )

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from benchmarks.clusters import comparable_cluster
+from benchmarks.clusters import comparable_cluster, comparable_kraft
 from benchmarks.matrix._clusters import KAFKA, ODRADEK, SETTINGS, Target, Variant
 from benchmarks.ordinary._relay import Relay
 from benchmarks.raw_topic import Brokers
@@ -39,17 +39,22 @@ _SETTINGS = {
 }
 _TWO_DISKS = Variant("two-disks")
 _MEMORY_POOL = Variant("memory-pool", settings={"queued.max.request.bytes": str(1 << 30)})
+_NO_HOLDS = Variant("no-holds", settings={"odradek.request.hold.max.ms": "0"})
+KAFKA_4 = Variant("kafka-4", "kafka", settings={"add.partitions.to.txn.retry.backoff.ms": "5"})
+"""In transaction version 2, a partition's leader backs off in place of the client, by default for 20 ms."""
 
 
 def variant_named(name: str, directory: Path) -> Variant:
     """A commit is extracted below `directory`, and its C module is compiled. Raises ValueError."""
-    if known := {each.name: each for each in (KAFKA, ODRADEK, _TWO_DISKS, _MEMORY_POOL)}.get(name):
+    if known := {each.name: each for each in (KAFKA, ODRADEK, _TWO_DISKS, _MEMORY_POOL, _NO_HOLDS)}.get(name):
         return known
     if depth := re.fullmatch(r"depth-(\d+)", name):
         return Variant(name, settings={"odradek.max.in.flight.writes.per.connection": depth[1]})
     lookup = ["git", "rev-parse", "--verify", f"{name}^{{commit}}"]
     if subprocess.run(lookup, cwd=ROOT, capture_output=True, check=False).returncode:
-        raise ValueError(f"the side {name!r} is not kafka, odradek, two-disks, memory-pool, depth-N or a commit")
+        raise ValueError(
+            f"the side {name!r} is not kafka, odradek, two-disks, memory-pool, no-holds, depth-N or a commit"
+        )
     tree = source_of(name, Path(tempfile.mkdtemp(dir=directory)))
     if (tree / SOURCE).exists() and (failure := compile_walk(tree / SOURCE, tree / MODULE)):
         raise ValueError(f"the C module of {name} does not compile: {failure}")
@@ -68,16 +73,13 @@ class Side(Target):
         tls = of_listener("sasl_ssl", server_settings(authority.issue(), authority, directory))
         settings = {**_SETTINGS, **tls, **variant.settings}
         cluster = comparable_cluster([variant.kind] * self._count, directory, self._zookeeper, settings)
-        self.cluster = self._cluster = cluster
         secure = [f"{HOST}:{port}" for port in free_ports(self._count)]
         for broker, address in zip(cluster.brokers, secure, strict=True):
             broker.settings["listeners"] += f",SASL_SSL://{address},BROKERS://{HOST}:{free_ports(1)[0]}"
             if variant is _TWO_DISKS:
                 broker.settings["log.dirs"] += f",{broker.data}-2"
             run_from(broker, variant.tree)
-        cluster.start()
-        pids = [each.process.pid for each in cluster.brokers if each.process is not None]
-        self.brokers = Brokers(cluster.bootstrap, pids, [each.data for each in cluster.brokers])
+        self._launch(cluster)
         with cluster.client() as client:
             user = new_password(USER, MECHANISM, PASSWORD)
             (result,) = client.call_controller(AlterUserScramCredentialsRequest(upsertions=[user])).results
@@ -90,6 +92,12 @@ class Side(Target):
             "sasl.password": PASSWORD,
         }
         self.secure_access = ",".join(secure), login
+
+    def _launch(self, cluster: Cluster) -> None:
+        self.cluster = self._cluster = cluster
+        cluster.start()
+        pids = [each.process.pid for each in cluster.brokers if each.process is not None]
+        self.brokers = Brokers(cluster.bootstrap, pids, [each.data for each in cluster.brokers])
         lack = "" if self.is_jvm or self.has_extension() else " without the C module"
         log(f"{self.name} started{lack}, pid {' '.join(map(str, pids))}")
 
@@ -140,6 +148,16 @@ class Side(Target):
             yield relays
 
 
+class _KraftSide(Side):
+    """Apache Kafka 4.4.0, with only a plaintext listener."""
+
+    def start(self) -> None:
+        cluster = comparable_kraft(self._count, self._directory)
+        for broker in cluster.brokers:
+            broker.settings |= {**SETTINGS, **self.variant.settings}
+        self._launch(cluster)
+
+
 def _advertised_ports(relay: Relay) -> set[int]:
     with ClusterClient(relay.address, "benchmark", CLOCK) as client:
         return {each.port for each in client.metadata([]).brokers.values()}
@@ -149,9 +167,12 @@ def _advertised_ports(relay: Relay) -> set[int]:
 def running(variant: Variant, brokers: int) -> Iterator[Side]:
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ordinary-")))
-        zookeeper = start_zookeeper(directory)
-        stack.callback(zookeeper.stop)
-        side = Side(variant, brokers, directory / "brokers", zookeeper.connect)
+        if variant is KAFKA_4:
+            side: Side = _KraftSide(variant, brokers, directory / "brokers", "")
+        else:
+            zookeeper = start_zookeeper(directory)
+            stack.callback(zookeeper.stop)
+            side = Side(variant, brokers, directory / "brokers", zookeeper.connect)
         stack.callback(side.stop)
         side.start()
         yield side

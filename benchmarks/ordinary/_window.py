@@ -70,11 +70,16 @@ def records() -> list[tuple[bytes, bytes]]:
 
 class _Worker:
     def __init__(self, library: str, role: str, file: Path) -> None:
-        command = [sys.executable, "-m", "benchmarks.ordinary._worker"]
+        program = "transactor" if role == "transactor" else "worker"
+        command = [sys.executable, "-m", f"benchmarks.ordinary._{program}"]
         if library == "Java":
             # The second compiler would compete with the brokers for minutes, and so favour the side that runs last.
             command = [find_java(), "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF"]
-            command += ["-cp", f"{libraries(kraft.VERSION)}/*", str(Path(__file__).with_name("Worker.java"))]
+            command += [
+                "-cp",
+                f"{libraries(kraft.VERSION)}/*",
+                str(Path(__file__).with_name(f"{program.title()}.java")),
+            ]
         self._name, pipe = f"the {library} {role}", subprocess.PIPE
         self.process = subprocess.Popen([*command, role, file, library], stdin=pipe, stdout=pipe, text=True, cwd=ROOT)
 
@@ -84,9 +89,9 @@ class _Worker:
     def responds(self, timeout_s: float) -> bool:
         return bool(is_readable(self.process.stdout, timeout_s))  # type: ignore[no-untyped-call]
 
-    def read(self) -> str:
+    def read(self, busy_s: float = 0) -> str:
         assert self.process.stdout is not None
-        if not self.responds(_TIMEOUT_S) or not (line := self.process.stdout.readline()):
+        if not self.responds(busy_s + _TIMEOUT_S) or not (line := self.process.stdout.readline()):
             raise RuntimeError(f"{self._name} has ended or does not respond")
         return str(line)
 
@@ -106,10 +111,23 @@ class Clients:
         self._file = directory / "records"
         self._file.write_bytes(b"\n".join(map(b"\t".join, records())))
         self._jvms: list[_Worker] = []
+        self._transactors: dict[str, _Worker] = {}
 
     def close(self) -> None:
         while self._jvms:
             self._jvms.pop().close()
+        while self._transactors:
+            self._transactors.popitem()[1].close()
+
+    @contextmanager
+    def transactor(self, library: str) -> Iterator[_Worker]:
+        """The process of a library's transactional workers, which is kept unless its job fails."""
+        if library not in self._transactors:
+            self._transactors[library] = _Worker(library, "transactor", self._file)
+        with ExitStack() as stack:
+            stack.callback(self.close)
+            yield self._transactors[library]
+            stack.pop_all()
 
     @contextmanager
     def _workers(self, load: Load) -> Iterator[list[_Worker]]:

@@ -122,6 +122,7 @@ def test_files_are_found_that_the_system_is_to_forget(target: OdradekTarget) -> 
         (["--parts", "partitions", "--only", "12"], 1, "delivered %"),
         (["--parts", "curve", "--only", ": 2,000", "--sustain", "3"], 1, "records a request"),
         (["--parts", "commits"], 2, "a second"),
+        (["--parts", "transactions", "--only", "8 workers", "--warm-up", "1"], 2, "brokers' CPU ms each"),
         (["--parts", "duplicates", "--only", "rolling"], 1, "acknowledged"),
     ],
 )

@@ -4,9 +4,11 @@ import json
 
 import pytest
 
+from benchmarks.ordinary._command import main
 from benchmarks.ordinary._duplicates import tally
 from benchmarks.ordinary._results import Results
 from benchmarks.ordinary._search import highest_rate
+from benchmarks.ordinary._transactions import summary
 from benchmarks.ordinary._window import latencies
 from tests.support.platforms import linux_only
 
@@ -14,6 +16,17 @@ from tests.support.platforms import linux_only
 def test_missing_records_count_as_slow():
     assert latencies([5.0] * 90, 100, 3000) == {"median ms": 5, "p99 ms": "> 3,000", "delivered %": 90}
     assert latencies([4000.0] * 9, 9, 3000) == {"median ms": 4000, "p99 ms": 4000, "delivered %": 100}
+
+
+def test_a_transaction_is_not_charged_for_a_jvms_compilers():
+    found = summary([10.0] * 50, took_s=2, brokers_s=1.5, compilers_s=0.5)
+    assert (found["a second"], found["brokers' CPU ms each"], found["notes"]) == (25, 20, "compiling")
+
+
+def test_kafka_4_runs_only_the_transactions(capsys):
+    with pytest.raises(SystemExit):
+        main(["--sides", "kafka-4", "--parts", "transactions,tls"])
+    assert "needs --parts transactions" in capsys.readouterr().err
 
 
 def test_only_an_acknowledged_record_can_be_lost():
