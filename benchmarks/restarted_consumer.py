@@ -43,6 +43,8 @@ _CLIENTS: dict[str, tuple[str, dict[str, str]]] = {
     "kafka-python": ("kafka-python", {}),
     _NEW_PROTOCOL: ("confluent", {"protocol": "consumer"}),
 }
+_ESTABLISHED_S = 6
+"""Two heartbeats. Until then, a member has a longer grace."""
 
 
 class _Reader(MemberProcess):
@@ -76,7 +78,7 @@ def _restart(client: str, servers: str, delay_s: float, ready: Barrier) -> Found
 
         settle(victim := start(), healthy := start())
         ready.wait(TIMEOUT_S)
-        time.sleep(delay_s)
+        time.sleep(_ESTABLISHED_S + delay_s)
         victim.kill()
         killed = time.monotonic()
         settle(start(), healthy)

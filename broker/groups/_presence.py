@@ -14,6 +14,8 @@ from odradek.timer.timer import Timer
 
 RECONNECT_MS: Final = 1_500
 """The grace exceeds the heartbeat interval by this much, since some clients notice a close only at a heartbeat."""
+_ASSUMED_INTERVAL_MS: Final = 5_000
+"""Until the interval is known. An idle kafkajs consumer sends a heartbeat only after a fetch, which takes this long."""
 _GAPS: Final = 3
 """The longest of this many gaps between heartbeats counts as the interval, so that one long pause is forgotten."""
 
@@ -47,6 +49,7 @@ class Presence:
         self._heard_ms = 0
         self._previous = Sign.JOIN, 0
         self._gaps_ms: tuple[int, ...] = ()
+        self._knows_interval = False
         self._close_before_join_ms: int | None = None
 
     def note(self, sign: Sign, connection: ConnectionInfo, interval_ms: int | None) -> None:
@@ -59,7 +62,7 @@ class Presence:
                 keeps_own = sign is Sign.OTHER or (is_older and own.hung_up_ms is None)
                 self._watch(own if keeps_own else connection, connection)
             if interval_ms is not None:
-                self._gaps_ms = (interval_ms,)
+                self._gaps_ms, self._knows_interval = (interval_ms,), True
             elif sign is not Sign.OTHER:
                 self._measure(sign)
         self.review()  # the connection may have closed before it was watched
@@ -70,6 +73,7 @@ class Presence:
         self._previous = sign, self._heard_ms
         if sign is Sign.HEARTBEAT and (previous is Sign.HEARTBEAT or (previous is Sign.SYNC and not self._gaps_ms)):
             self._gaps_ms = (*self._gaps_ms, self._heard_ms - previous_ms)[-_GAPS:]
+            self._knows_interval |= previous is Sign.HEARTBEAT
 
     def _watch(self, *connections: ConnectionInfo) -> None:
         before, self._connections = self._connections, connections
@@ -102,7 +106,8 @@ class Presence:
 
     @property
     def grace_ms(self) -> int:
-        return max([self._grace_ms, *(gap + RECONNECT_MS for gap in self._gaps_ms)])
+        gaps_ms = self._gaps_ms if self._knows_interval else (*self._gaps_ms, _ASSUMED_INTERVAL_MS)
+        return max(self._grace_ms, max(gaps_ms) + RECONNECT_MS)
 
     def left_ms(self) -> int | None:
         """The rest of the grace, which is 0 once it is over, and None unless the peer has closed the connections."""

@@ -23,6 +23,8 @@ from tests.support.consumer_groups import CONFIG, Client
 from tests.support.groups import Coordinator
 
 GRACE = 5_000
+FIRST_GRACE = 6_500
+"""Of a classic member whose heartbeat interval is not known yet."""
 SESSION = {"session_timeout_ms": 45_000}
 
 
@@ -89,7 +91,7 @@ def test_a_rebalance_waits_only_for_the_grace(world, member, caplog):
     caplog.set_level("INFO")
     world.hang_up(world.hear(member))
     successor = world.join()
-    assert world.lifetime(member) == GRACE
+    assert world.lifetime(member) == FIRST_GRACE
     assert len(successor.value.members) == 1
     assert "it closed its connection" in caplog.text
 
@@ -127,7 +129,7 @@ def test_any_request_on_an_open_connection_is_a_sign_of_life(world, member, sign
     second = world.hear(member, sign=sign)
     assert world.lifetime(member) is None
     world.hang_up(second)
-    assert world.lifetime(member) == GRACE
+    assert world.lifetime(member) == (GRACE if sign is Sign.HEARTBEAT else FIRST_GRACE)
 
 
 def test_a_producer_that_commits_and_closes_does_not_count(world, member):
@@ -154,7 +156,7 @@ def test_an_older_connection_does_not_count_if_its_close_is_seen_after_its_last_
     world.join()
     assert world.lifetime(member) is None
     world.hang_up(new)
-    assert world.lifetime(member) == GRACE
+    assert world.lifetime(member) == FIRST_GRACE
 
 
 def test_a_producer_that_closes_does_not_count_for_a_loaded_member(world, member):
@@ -165,7 +167,7 @@ def test_a_producer_that_closes_does_not_count_for_a_loaded_member(world, member
     assert world.lifetime(member) is None
 
 
-USERS = [({Operation.DESCRIBE, Operation.READ}, None), ({Operation.DESCRIBE}, GRACE)]
+USERS = [({Operation.DESCRIBE, Operation.READ}, None), ({Operation.DESCRIBE}, FIRST_GRACE)]
 
 
 @pytest.mark.parametrize(("allowed", "lifetime"), USERS)
@@ -188,7 +190,9 @@ def test_only_a_user_who_may_read_the_group_speaks_for_a_member(world, member, a
     assert world.lifetime(member) == lifetime
 
 
-@pytest.mark.parametrize(("gaps", "grace"), [([10_000, 100], 11_500), ([20_000, 1_000, 1_000, 1_000], GRACE)])
+@pytest.mark.parametrize(
+    ("gaps", "grace"), [([10_000, 100], 11_500), ([20_000, 1_000, 1_000, 1_000], GRACE), ([3_000], GRACE)]
+)
 def test_the_grace_exceeds_the_recent_heartbeat_interval(world, member, gaps, grace):
     connection = world.hear(member)
     for gap in gaps:
@@ -199,13 +203,27 @@ def test_the_grace_exceeds_the_recent_heartbeat_interval(world, member, gaps, gr
     assert world.lifetime(member) == grace
 
 
+@pytest.mark.parametrize("first_heartbeat_ms", [None, 0, 3_200])
+def test_a_new_member_may_finish_a_fetch_before_its_heartbeat(world, member, first_heartbeat_ms):
+    """After a close, kafkajs backs off for 300 ms and fetches for 5 s. A close can also hasten its first heartbeat."""
+    connection = world.hear(member, sign=Sign.SYNC)
+    if first_heartbeat_ms is not None:
+        world.advance(first_heartbeat_ms)
+        world.hear(member, connection)
+    world.hang_up(connection)
+    world.join()
+    world.advance(5_400)
+    world.hear(member)
+    assert world.lifetime(member) is None
+
+
 @pytest.mark.parametrize("has_only_an_id", [False, True])
 def test_a_crash_loop_collects_no_members(world, member, has_only_an_id):
     world.core.rebalance("g")
     for _ in range(5):
         world.join_and_die(require_known_member_id=has_only_an_id)
         world.advance(1_000)
-    world.advance(GRACE)
+    world.advance(FIRST_GRACE)
     assert len(world.join(member.member_id).value.members) == 1
     assert not world.owned.find("g").presences
 
@@ -214,7 +232,7 @@ def test_a_member_that_died_in_its_join_keeps_no_partitions(world, member):
     dead = world.join_and_die()
     world.sync(world.join(member.member_id, **SESSION).value)
     assert world.state() == "Stable"
-    assert world.lifetime(dead.value) == GRACE
+    assert world.lifetime(dead.value) == FIRST_GRACE
 
 
 def test_a_member_dies_while_its_sync_waits(world, member):
@@ -222,7 +240,7 @@ def test_a_member_dies_while_its_sync_waits(world, member):
     world.join(member.member_id, **SESSION)
     answer = world.sync(follower.value)
     world.hang_up(world.hear(follower.value, sign=Sign.SYNC))
-    assert world.lifetime(follower.value) == GRACE
+    assert world.lifetime(follower.value) == FIRST_GRACE
     assert answer.value.error is ErrorCode.UNKNOWN_MEMBER_ID
 
 
