@@ -73,7 +73,7 @@ def of_failover(found: dict[str, Any]) -> Iterator[Row]:
     texts = {
         "create": ("topic created and known everywhere", "s"),
         "broker_mb": ("memory of a broker with a replica of each", "MB"),
-        "controller": ("controller failover until it has created a topic", "s"),
+        "controller": ("a new controller's first topic, when no broker dies", "s"),
         "failover": ("leader killed to first acknowledged record", "s"),
         "after_session": ("of that, after the session ended", "s"),
         "stop": ("controlled shutdown", "s"),

@@ -63,6 +63,19 @@ class Cell:
         return "-".join(filter(None, words))
 
     @property
+    def description(self) -> str:
+        """What the clients do, for a reader who does not know the names."""
+        codec = "uncompressed" if self.codec == "none" else self.codec
+        batches = f"{codec} batches of {self.records:,} record{'s' * (self.records > 1)}"
+        work = {
+            "produce": f"{'transactions with ' * (self.delivery == 'txn')}{batches}",
+            "tail": f"{batches}, with consumers",
+            "catchup": f"reading a backlog of {batches}",
+            "commit": "offset commits",
+        }[self.kind]
+        return ", ".join((work, *["TLS"] * self.secured, *["three replicas"] * (self.replicas == 3)))
+
+    @property
     def brokers(self) -> int:
         """The size of its cluster. Only the cluster of three has an authorizer and a TLS listener."""
         return 3 if self.secured or self.replicas == 3 else 1

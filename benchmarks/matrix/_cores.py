@@ -1,20 +1,20 @@
 """The column for `odradek server --processes auto`: its cells, and its sections of the manual.
 
-The performance page gets the summary, and the developers' page gets each workload. The sections name their own run and
-hardware, so they can be published apart from those of `benchmarks.suite`.
+The performance page gets the gain over one process, and the developers' page gets the comparison with Kafka. The
+sections name their own run and hardware, so they can be published apart from those of `benchmarks.suite`.
 """
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from benchmarks.charts import replace_section
 from benchmarks.matrix._cells import FIXED, Cell
 from benchmarks.matrix._clusters import CORES, ODRADEK
 from benchmarks.matrix._measure import Plan
-from benchmarks.matrix._report import cell_table, rates, summary, summary_table
+from benchmarks.matrix._report import cell_table, peak_mb, rates, summary, summary_table, table_line
 from benchmarks.suite_results import Results, Row, legend
 from tests.support.paths import ROOT
 
@@ -30,6 +30,16 @@ _OF_ONE_MACHINE = sorted((cell for cell in FIXED if cell.brokers == 1), key=lamb
 CELLS = {"split": list(filter(_is_split, _OF_ONE_MACHINE)), "all": _OF_ONE_MACHINE}
 
 
+def _gain_table(rows: Sequence[Row]) -> Iterator[str]:
+    yield table_line("", "Odradek on every core")
+    yield "|---|--:|"
+    if gain := summary(rows, CORES.name, ODRADEK.name):
+        yield table_line(f"Rate relative to one process, median of {gain.cells} workloads", f"{gain.median:.2f}")
+        yield table_line("Rate relative to one process, worst workload", gain.worst_in_words)
+    several, one = (f"{peak_mb(rows, each.name):,.0f} MB" for each in (CORES, ODRADEK))
+    yield table_line("Memory under load, with the supervisor", f"{several} (one process: {one})")
+
+
 def publish(rows: Sequence[Row], plan: Plan, arguments: Sequence[str], root: Path = ROOT) -> bool:
     """Write the sections, unless no cell has valid figures beside a warm Kafka. Returns whether they are written."""
     measured = {row.name for row in rows if row.ratios.keys() >= {CORES.name, ODRADEK.name}}
@@ -43,7 +53,7 @@ def publish(rows: Sequence[Row], plan: Plan, arguments: Sequence[str], root: Pat
         f"Measured with `python -m benchmarks.matrix {shlex.join(arguments)}` on {run.time[:10]}:",
         f"{run.machine.processor}, Python {run.machine.python}. This is a separate run, so compare only within it.",
     ]
-    for_users = [*origin, "Memory includes the supervisor.", "", *summary_table(rows)]
+    for_users = [*origin, "", *_gain_table(rows)]
     cells = "\n".join(cell_table(rows))
     for_developers = [
         *origin,
@@ -53,6 +63,8 @@ def publish(rows: Sequence[Row], plan: Plan, arguments: Sequence[str], root: Pat
         *legend(cells),
         *([f"Left out because the machine was busy: {'; '.join(spoiled)}."] if spoiled else []),
         *([f"Not measured on every side: {'; '.join(missing)}."] if missing else []),
+        "",
+        *summary_table(rows),
         "",
         cells,
     ]

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from benchmarks.charts import figure
+from benchmarks.matrix._cells import cell_named
 from benchmarks.rounds import flagged
 from benchmarks.suite_results import CLIENT, TITLES, Row
 
@@ -22,6 +23,10 @@ class Summary:
     median: float
     worst: float
     worst_cell: str
+
+    @property
+    def worst_in_words(self) -> str:
+        return f"{self.worst:.2f} ({cell_named(self.worst_cell).description})"
 
 
 def rates(rows: Sequence[Row]) -> list[Row]:
@@ -102,7 +107,7 @@ def summary_table(rows: Sequence[Row]) -> Iterator[str]:
     if counts := [each.cells for each in found if each]:
         medians = (f"{each.median:.2f}" if each else "" for each in found)
         yield table_line(f"Rate relative to Kafka, median of {min(counts)} workloads", *medians)
-        worst = (f"{each.worst:.2f} (`{each.worst_cell}`)" if each else "" for each in found)
+        worst = (each.worst_in_words if each else "" for each in found)
         yield table_line("Rate relative to Kafka, worst workload", *worst)
     yield table_line("Memory under load", *(f"{peak_mb(rows, each):,.0f} MB" for each in targets))
 

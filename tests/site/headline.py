@@ -1,12 +1,14 @@
 """The README's performance table is derived from the tables of the performance page, so the two cannot disagree."""
 
 import re
+from functools import partial
 
 from tests.support.paths import ROOT
 
 README = ROOT / "README.md"
 PAGE = ROOT / "docs" / "performance" / "README.md"
 _KAFKA = "Kafka 3.9.1"
+_TRANSACTIONAL = ("Java", "librdkafka")
 _DEFAULT_CLIENTS = ("Java", "librdkafka", "kafka-python", "aiokafka")
 
 
@@ -23,10 +25,18 @@ def _number(cell):
     return float(re.sub("[>,]", "", cell))
 
 
-def _rate(page):
-    [row] = table(page, "What a cluster can carry").values()
-    name = "Records a second from a default librdkafka producer, p99 under 250 ms"
-    return name, f"{row['Odradek, better run']} (better run)", row["Odradek, worse run"], row[_KAFKA]
+def _transaction(workers, page):
+    """Our faster and our slower client, beside the fastest pair of a client and a Kafka."""
+    rows = table(page, "Transactions")
+
+    def medians(*sides):
+        cells = [(rows[f"{client}: {workers}"][side], client, side) for client in _TRANSACTIONAL for side in sides]
+        return sorted(((cell.split(" / ")[0], *names) for cell, *names in cells), key=lambda each: _number(each[0]))
+
+    faster, slower = (f"{median} ms ({client})" for median, client, _ in medians("Odradek"))
+    median, client, kafka = medians(_KAFKA, "Kafka 4.4.0")[0]
+    theirs = f"{median} ms ({client}, {kafka.split()[1]})"
+    return f"Median time of a transaction of six records and an offset, {workers}", faster, slower, theirs
 
 
 def _latency(page):
@@ -59,8 +69,9 @@ def _memory(page):
 
 
 def headline(page):
-    rows = (row(page) for row in (_rate, _latency, _fresh_cluster, _failed_machine, _memory))
-    head = f"| | Odradek | Its worst case | {_KAFKA} |\n|---|--:|--:|--:|\n"
+    transactions = (partial(_transaction, workers) for workers in ("1 worker", "8 workers"))
+    rows = (row(page) for row in (*transactions, _latency, _fresh_cluster, _failed_machine, _memory))
+    head = "| | Odradek | Its worst case | Kafka |\n|---|--:|--:|--:|\n"
     return head + "".join(f"| {' | '.join(row)} |\n" for row in rows)
 
 

@@ -19,6 +19,17 @@ def test_the_latency_is_javas_beside_our_slowest_client():
     assert "| 30 ms (Java) | 40 ms (b) | 50 ms (Java) |" in headline(latency + PUBLISHED)
 
 
+def test_a_transaction_stands_beside_the_faster_kafka():
+    transactions = (
+        "# Transactions\n| Client | Odradek | Kafka 3.9.1 | Kafka 4.4.0 |\n|---|\n"
+        "| librdkafka: 1 worker | 9.0 / 99 | 105 / 1 | 104 / 1 |\n| Java: 1 worker | 12 / 20 | 234 / 1 | 30 / 99 |\n"
+        "| librdkafka: 8 workers | 70 / 1 | 60 / 1 | 110 / 1 |\n| Java: 8 workers | 50 / 1 | 200 / 1 | 80 / 1 |\n"
+    )
+    found = headline(transactions + PUBLISHED)
+    assert "1 worker | 9.0 ms (librdkafka) | 12 ms (Java) | 30 ms (Java, 4.4.0) |" in found
+    assert "8 workers | 50 ms (Java) | 70 ms (librdkafka) | 60 ms (librdkafka, 3.9.1) |" in found
+
+
 def test_a_failed_machine_costs_the_wait_of_the_slowest_default_client():
     waits = (
         "# A failed machine\n| Wait | Cut off | Lost | Kafka 3.9.1, cut off |\n|---|\n| Java | 5.5 | 30.2 | > 75 |\n"

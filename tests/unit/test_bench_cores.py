@@ -23,10 +23,12 @@ def test_the_summary_counts_only_valid_cells_beside_a_warm_kafka(tmp_path):
     for ratio in (1.1, 1.2):
         assert publish(others + cell("commit-1-c8", ratio), Plan(), [], tmp_path)
     assert page.read_text().startswith(f"## Results\n\nold\n\n## {HEADING}\n")
-    assert "median of 1 workloads | 1.20 | 0.50 |" in page.read_text()
-    assert "| 200 MB | 70 MB | 900 MB |" in page.read_text()
+    assert "to one process, median of 2 workloads | 2.86 |" in page.read_text()
+    assert "| 200 MB (one process: 70 MB) |" in page.read_text()
     assert "| `commit-1-c8` |" not in page.read_text()
     details = (tmp_path / "docs" / "development" / "microbenchmarks.md").read_text()
+    assert "median of 1 workloads | 1.20 | 0.50 |" in details
+    assert "| 200 MB | 70 MB | 900 MB |" in details
     assert details.count("| `commit-1-c8` |") == 1
     assert "the machine was busy: produce-lz4-3x2-c1." in details
     assert "tail-lz4-10x10-c4-g4x2-idem" in details.partition("Not measured on every side: ")[2]

@@ -150,7 +150,7 @@ def test_an_invalid_cell_is_measured_again_alone_and_the_page_gets_the_summary(s
     monkeypatch.setattr(suite, "run_part", run_part)
     document = stored("--again")
     assert "median of 4 workloads | 0.90 |" in document
-    assert f"worst workload | 0.50 (`{FIXED[3].name}`) |" in document
+    assert "worst workload | 0.50 (lz4 batches of 80 records) |" in document
     assert "| start to serving | s | 0.50 | 3.00 |" in document
     details = (tmp_path / "micro.md").read_text()
     assert f"| `{FIXED[1].name}` | requests/s | 70.0 / 100 | 0.70 | 7,143 / 5,000 | 10 / 10 |" in details
