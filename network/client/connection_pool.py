@@ -177,6 +177,7 @@ class ConnectionPool:
         """Close every connection; calls that wait for an answer fail."""
         with self._condition:
             self._closed = True
+            self._has_left = lambda broker: False  # it refers to the client, which only a full collection would free
             connections = [each for idle in self._idle.values() for each, _ in idle] + list(self._busy)
             self._idle.clear()
             self._condition.notify_all()

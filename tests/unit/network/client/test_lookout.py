@@ -1,8 +1,10 @@
 """A call to a silent broker ends when the others no longer list that broker, and not before."""
 
+import gc
 import socket
 import threading
 import time
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -49,6 +51,19 @@ def test_a_broker_that_knows_no_controller_is_not_believed(cluster):
         client.topic("t")
         cluster.controller, cluster.ports = -1, cluster.ports[:1]
         assert not wait_for_a_lookup(cluster, pool, client).done()
+
+
+def test_a_closed_client_is_freed_without_the_garbage_collector(cluster):
+    """A large program seldom collects its oldest objects, so it would keep hundreds of clients."""
+    gc.disable()
+    try:
+        with cluster.client() as client:
+            client.call_leader("t", 0, produce())
+        left = weakref.ref(client)
+        del client
+        assert left() is None
+    finally:
+        gc.enable()
 
 
 def test_a_slow_broker_keeps_its_connection(cluster):
