@@ -60,6 +60,7 @@ class World(Coordinator):
         """Send a request on a new connection, as a user with the `allowed` operations."""
         authorizer = Mock(allows_everything=False, authorize=lambda _, operation, *rest, **more: operation in allowed)
         broker = Mock(group_coordinator=self.core, authorizer=authorizer, stall_gate=stall_gate, isolation=Isolation())
+        broker.replica_manager.partitions = {}
         handler = Mock(min_version=9, max_version=9, needs_brokers=False, handle=handle)
         request = Mock(held=None, header=RequestHeader(key, 9, 1, ""), message=message, connection=self.connect())
         Dispatcher(broker, {key: handler}).handle(request)
