@@ -16,6 +16,7 @@ from benchmarks.ordinary._sides import PARTITIONS, Side
 from benchmarks.ordinary._transactions import TRANSACTIONAL_LIBRARIES, Service, transactions
 from benchmarks.ordinary._window import Clients, Load, Timing, TooSlow
 from benchmarks.rounds import log
+from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR
 
 _LIGHT, _HEAVY = Load(100), Load(10_000, is_idempotent=True)
 _LOADS = (_LIGHT, Load(500, burst=100), Load(1000), Load(3000), _HEAVY)
@@ -59,9 +60,10 @@ def _warm_transactions(side: Side, plan: Plan) -> None:
     """Many workers that hardly back off keep a JVM busy. Other sides get a tenth of the time, for the Java client."""
     seconds = plan.warm_up_s if side.is_jvm else plan.warm_up_s / 10
     services = [Service(each, 16, backoff_ms=5) for each in TRANSACTIONAL_LIBRARIES if each in plan.libraries]
+    with side.cluster.client() as client:  # librdkafka's workers can hang while Kafka creates its internal topics
+        for key_type in (GROUP_COORDINATOR, TRANSACTION_COORDINATOR):
+            client.coordinator("service", key_type)
     with side.topic(_SERVICE_PARTITIONS) as topic:
-        # With a short backoff, librdkafka can hang while Kafka creates its internal topics.
-        transactions(plan.clients, side, topic, Service("librdkafka", 1), 0)
         steps = [partial(transactions, plan.clients, side, topic, each, seconds / 7) for each in services]
         _in_turn(side, steps, seconds if steps else 0)
 
