@@ -75,11 +75,8 @@ class _Worker:
         if library == "Java":
             # The second compiler would compete with the brokers for minutes, and so favour the side that runs last.
             command = [find_java(), "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF"]
-            command += [
-                "-cp",
-                f"{libraries(kraft.VERSION)}/*",
-                str(Path(__file__).with_name(f"{program.title()}.java")),
-            ]
+            source = Path(__file__).with_name(f"{program.title()}.java")
+            command += ["-cp", f"{libraries(kraft.VERSION)}/*", str(source)]
         self._name, pipe = f"the {library} {role}", subprocess.PIPE
         self.process = subprocess.Popen([*command, role, file, library], stdin=pipe, stdout=pipe, text=True, cwd=ROOT)
 
