@@ -230,7 +230,7 @@ def test_each_figure_is_published_for_either_users_or_developers() -> None:
     matrix = [rate, *(Row(rate.name, unit, values) for unit in (CPU, CLIENT, MEMORY)), Row("latency", "ms", values)]
     run = replace(results(), parts={"matrix": matrix, "start-up": [SLOW], "connections": [GOOD]})
     users, developers = for_users(run), for_developers(run)
-    for text in ("worst workload | 0.50 (`commit-1-c8`)", "| latency | ms |", "| start | s |"):
+    for text in ("worst workload | 0.50 (offset commits)", "| latency | ms |", "| start | s |"):
         assert (text in users, text in developers) == (True, False)
     for text in ("| `commit-1-c8` | requests/s |", "| memory | MB |"):
         assert (text in users, text in developers) == (False, True)
