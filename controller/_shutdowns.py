@@ -63,7 +63,7 @@ class Shutdown(Series):
         return self._still_led(self.portion)
 
     def awaited(self) -> set[int]:
-        return super().awaited() | {self._broker} & self._core.context.brokers.keys()
+        return super().awaited() | ({self._broker} & self._core.context.brokers.keys())
 
     def rule(self, states: States) -> Elections:
         return self._core.partitions.controlled_shutdown_rule()(

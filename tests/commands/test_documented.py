@@ -25,6 +25,7 @@ SHORT_FORMS = {
     "benchmarks.interpreters": [ONE_ROUND],
     "benchmarks.lost_machine": ["--faults killed --clients librdkafka"],
     "benchmarks.ordinary": ["--quick --sides odradek --clients librdkafka"],
+    "benchmarks.many_partitions": ["--partitions 300 --busy 6 --events stops"],
     "benchmarks.planned": ["--rounds 1 --busy 0 --changes elections --clients aiokafka"],
     "benchmarks.restarted_consumer": ["--quick --targets odradek"],
     "benchmarks.share_groups": [ONE_ROUND],
