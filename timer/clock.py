@@ -68,13 +68,17 @@ class UnfrozenClock(SystemClock):
     Its source is bound when this module is imported.
     """
 
+    if sys.platform == "win32":
+        _source = staticmethod(time.perf_counter_ns)  # all processes share it, and it has no steps of 15.6 ms
+    else:
+        _source = staticmethod(partial(time.clock_gettime_ns, time.CLOCK_MONOTONIC))
+
     def monotonic_ms(self) -> int:
         return self.monotonic_ns() // 1_000_000
 
-    if sys.platform == "win32":
-        monotonic_ns = staticmethod(time.perf_counter_ns)  # all processes share it, and it has no steps of 15.6 ms
-    else:
-        monotonic_ns = staticmethod(partial(time.clock_gettime_ns, time.CLOCK_MONOTONIC))
+    @staticmethod
+    def monotonic_ns() -> int:
+        return UnfrozenClock._source()
 
 
 class ManualClock:
