@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -177,7 +176,7 @@ def reassignment_does_not_wait_for_the_isr(patch: Patch) -> None:
 
 @mutation(Invariant.REPLICAS_RECOVER)
 def dead_replicas_stay_in_the_isr(patch: Patch) -> None:
-    def keep(self: ReplicaStateMachine, broker: int, partitions: Sequence[Any]) -> Any:
+    def keep(self: ReplicaStateMachine, partitions: Any) -> Any:
         return {item: self._context.leadership[item] for item in partitions if item in self._context.leadership}
 
     patch.setattr(ReplicaStateMachine, "_remove_from_isr", keep)

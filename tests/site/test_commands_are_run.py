@@ -58,6 +58,7 @@ NOT_RUN = {
     "docs/spark/mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",
     "docs/spark/tables.md": "tests/spark/test_table.py and table_cases.py run them with their own topics",
     "docs/spark/writing.md": "tests/contract/test_spark_aborts.py runs it with its own topic",
+    "docs/start/install.md": "they are for PowerShell; tests/windows/native runs `odradek dev` without it",
 }
 
 

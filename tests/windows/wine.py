@@ -1,15 +1,10 @@
-"""A Windows Python under Wine, with a wheel of the working tree in a virtual environment.
-
-`python -m tests.windows.wine DIRECTORY` makes one, and a script `DIRECTORY/python` that runs it.
-"""
+"""A Windows Python under Wine, with a wheel of the working tree in a virtual environment."""
 
 import os
-import shlex
 import subprocess
 import sys
 import zipfile
 from email import message_from_bytes
-from pathlib import Path
 from subprocess import PIPE, STDOUT
 
 from packaging.requirements import Requirement
@@ -109,18 +104,3 @@ def _install(environment, requirements):
     platform = ["--platform", "win_amd64", "--python-version", PYTHON]
     command = [sys.executable, "-m", "pip", "install", "-q", *target, *platform, *requirements]
     subprocess.run(command, check=True, env=os.environ | {"PIP_CONSTRAINT": ""})
-
-
-def main(directory):
-    directory.mkdir(parents=True)
-    wine = Wine(directory)
-    python = wine.environment("Grüne Wiese")
-    variables = " ".join(f"{name}={shlex.quote(value)}" for name, value in wine.variables.items())
-    start = f'cd {shlex.quote(str(wine.drive))} && {variables} wine {shlex.quote(python)} "$@" 2>&1 | cat'
-    (script := directory / "python").write_text(f"#!/bin/bash\nset -o pipefail\n{start}\n")
-    script.chmod(0o755)
-    print(script)
-
-
-if __name__ == "__main__":
-    main(Path(sys.argv[1]).absolute())

@@ -6,6 +6,7 @@ import pytest
 
 from odradek.broker.api import metadata
 from odradek.broker.cluster.metadata_cache import MetadataCache
+from odradek.broker.replication._leader.isolation import Isolation
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataTopicState
 from tests.unit.broker.cluster.test_metadata_cache import told
@@ -26,6 +27,7 @@ def test_a_topic_is_encoded_again_only_when_it_or_the_brokers_change(version):
     cache = MetadataCache(1)
     broker = SimpleNamespace(metadata_cache=cache, cluster_id="c", authorizer=SimpleNamespace(allows_everything=True))
     broker.loopback_hint = SimpleNamespace(consider=lambda connection: None)
+    broker.isolation = Isolation()
 
     def ask(listener="PLAINTEXT"):
         connection = SimpleNamespace(listener_name=listener)

@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 from odradek.broker.fetching._bounds import Bounds
 from odradek.broker.fetching._sessions import SessionCache
+from odradek.broker.replication._leader.isolation import Isolation
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.requests._fetch.admission import serve
 from odradek.broker.requests._fetch.wire import of_message
@@ -43,7 +44,7 @@ class Server(LeadingBroker):
             ),
             fetch_bounds=self.bounds,
             fetch_max_bytes=1 << 20,
-            isolation=SimpleNamespace(note_fetch=lambda *_: None),
+            isolation=Isolation(),
             replica_manager=self.manager,
             action_queue=self.manager._action_queue,
         )

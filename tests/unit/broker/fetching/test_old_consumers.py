@@ -13,6 +13,7 @@ import pytest
 
 from odradek.broker.fetching._sessions import PartitionKey
 from odradek.broker.fetching.conversion_queue import Failed, Job, run_at_once
+from odradek.broker.replication._leader.isolation import Isolation
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
 from odradek.broker.requests._fetch.responses import NO_SESSION, Responses
 from odradek.broker.requests.quota_call import QuotaCall
@@ -57,6 +58,7 @@ class Fetched:
                 clock=ManualClock(),
             ),
             client_faults=SimpleNamespace(is_new=lambda subject, what: self.too_old.append(subject[2])),
+            isolation=Isolation(),
             run_conversion=run,
             quotas=SimpleNamespace(
                 fetch=SimpleNamespace(record=lambda *_: 0, largest=lambda *_: 1 << 20),
