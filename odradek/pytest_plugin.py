@@ -23,7 +23,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 
 from odradek._member_reports import LeftMembers
-from odradek._platform import IS_WINDOWS, left_out
 from odradek.dev._unmocked import random_hex
 
 if TYPE_CHECKING:
@@ -210,6 +209,8 @@ def pytest_configure(config: pytest.Config) -> None:
     if (workers := _option(config, "kafka_workers")) not in ("shared", "separate"):
         raise pytest.UsageError(f"kafka_workers must be shared or separate, not {workers!r}")
     if seed := _chaos_seeds(config):
+        from odradek._platform import IS_WINDOWS, left_out
+
         if IS_WINDOWS:
             raise pytest.UsageError(left_out("--kafka-chaos"))
         from odradek._chaos.plugin import register
