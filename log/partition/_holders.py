@@ -22,6 +22,11 @@ def before_first_held(segments: list[LogSegment]) -> list[LogSegment]:
     return segments
 
 
+def has_held_segment(log: LogBase, above: int = -1) -> bool:
+    """Whether a cut at that offset would have to wait."""
+    return IS_WINDOWS and any(_is_held(each) for each in log.local.segments if each.base_offset > above)
+
+
 def wait_for_holders(log: LogBase, segments: Iterable[LogSegment], check: Callable[[], None] = lambda: None) -> None:
     """Until the segments can be renamed. Raises `StorageError` if the log goes offline, and what `check` raises."""
     if IS_WINDOWS:

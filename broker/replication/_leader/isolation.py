@@ -214,7 +214,9 @@ class Isolation:
         if partition is None or not (self._is_watching and self.is_replicated(partition)):
             return False
         now_ns = self._around.clock.monotonic_ns()
-        return now_ns >= self._offsets_until_ns and self._is_in_doubt(partition) and now_ns >= self._offsets_until_ns
+        if now_ns < self._offsets_until_ns:
+            return False
+        return self._is_in_doubt(partition) and now_ns >= self._offsets_until_ns  # its review can move the limit
 
     def _is_in_doubt(self, partition: Partition) -> bool:
         """Call it when the last sign seems too old. A review may find a later one."""

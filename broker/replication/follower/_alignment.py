@@ -25,6 +25,7 @@ from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
+from odradek.log.partition._holders import has_held_segment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import History
@@ -199,6 +200,8 @@ class Alignment:
             tp = partition.topic_partition
             self._states.put_last(tp, self._states[tp].with_(state=_COMPARING))
             return False
+        if has_held_segment(log, above=offset):
+            return False
         return self._truncation.truncate(partition, log, offset, leader_high_watermark)
 
     def on_out_of_range(self, tp: TopicPartition, state: PartitionFetchState, recorded_start: int) -> None:
@@ -224,6 +227,9 @@ class Alignment:
             leader_start = self._truncation.leader.offset(tp, EARLIEST, epoch)
             offset = max(leader_start, log.log_end_offset)
             if leader_start > log.log_end_offset:
+                if has_held_segment(log):
+                    self._followed.delay(tp)
+                    return
                 self._cuts.start_over(partition, log, leader_start, recorded_start)
             elif (latest := log.latest_epoch or 0) > epoch and not self._truncation.doubt_last_epoch(log):
                 if self._followed.failures.is_new(tp, latest):

@@ -15,6 +15,7 @@ from support import (
     descendants,
     eventually,
     have_ended,
+    hold,
     logged,
     long,
     started,
@@ -29,6 +30,14 @@ from odradek.testing import KafkaContainer
 def cluster():
     with started(3) as cluster:
         yield cluster
+
+
+def segments(cluster, broker, topic):
+    return sorted((data_of(cluster, broker) / f"{topic}-0").glob("*.log"))
+
+
+def stored(cluster, broker, topic):
+    return b"".join(each.read_bytes() for each in segments(cluster, broker, topic))
 
 
 class TestThreeBrokers:
@@ -68,7 +77,9 @@ class TestThreeBrokers:
         assert (fault.hits, values(cluster, "faulty")) == (3, [b"1"])
 
     def test_a_former_leader_truncates_what_paused_followers_have_missed(self, cluster):
-        cluster.create_topic("diverging")
+        """A held segment delays the cut, but not the other partitions of its fetcher."""
+        cluster.create_topic("diverging", config={"segment.bytes": 1 << 20})
+        cluster.create_topic("beside")
         cluster.produce("diverging", "first")
         leader = cluster.leader("diverging")
         producer = Producer({**cluster.client_config, "acks": 1})
@@ -79,16 +90,22 @@ class TestThreeBrokers:
         for broker in followers:
             cluster.pause(broker)
         for _ in range(5):  # a fetch that is under way may still take one
-            producer.produce("diverging", "lost" * 5000)
+            producer.produce("diverging", "lost" * 150_000)
             assert producer.flush(60) == 0
         cluster.kill(leader)
         for broker in followers:
             cluster.resume(broker)
         eventually(lambda: cluster.leader("diverging") != leader)
         cluster.produce("diverging", "last", timeout=90)
-        cluster.start_broker(leader)
-        copies = [data_of(cluster, broker) / "diverging-0" / f"{0:020d}.log" for broker in range(3)]
-        eventually(lambda: len({each.read_bytes() for each in copies}) == 1)
+        cluster.move_leader("beside", to=cluster.leader("diverging"))
+        cluster.produce("beside", "before")
+        with hold(segments(cluster, leader, "diverging")[-1]):
+            cluster.start_broker(leader)
+            eventually(lambda: b"before" in stored(cluster, leader, "beside"))
+            cluster.produce("beside", "after", timeout=90)
+            eventually(lambda: b"after" in stored(cluster, leader, "beside"))
+        eventually(lambda: len(segments(cluster, leader, "diverging")) == 1)
+        eventually(lambda: len({stored(cluster, broker, "diverging") for broker in range(3)}) == 1)
         found = values(cluster, "diverging")
         assert [*found[:2], found[-1]] == [b"first", b"second", b"last"]
         assert len(found) < 8
