@@ -27,6 +27,9 @@ def main() -> None:
     from odradek.dev.parent import end_with_parent
 
     is_child = end_with_parent()
+    from odradek._platform.streams import prepare_streams
+
+    prepare_streams()
     if is_child and sys.argv[1:2] == ["_server-process"]:
         from odradek.cli._services.server import _run_for_supervisor
 

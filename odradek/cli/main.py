@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 import click
 
-from odradek._platform.streams import is_broken_pipe, prepare_streams
+from odradek._platform.streams import is_broken_pipe
 from odradek.cli._terminal.table import escaped
 from odradek.network.version import VERSION
 
@@ -109,7 +109,6 @@ def odradek(context: click.Context) -> None:
 
 def main() -> None:
     """Entry point: errors that a person can cure end in one line and exit code 1."""
-    prepare_streams()
     with _errors_reported():
         # On Windows click would replace patterns and variables in every argument, such as the `*` of an ACL.
         odradek.main(prog_name="odradek", standalone_mode=False, windows_expand_args=False)

@@ -44,6 +44,11 @@ class TestThreeBrokers:
     def test_a_healthy_start_logs_no_warning(self, cluster):
         assert logged(cluster, "WARNING|ERROR|CRITICAL") == []
 
+    def test_a_brokers_log_is_utf_8_with_plain_line_ends(self, cluster):
+        text = cluster.log_file(0).read_bytes().decode()
+        assert "Zoë" in text
+        assert "\r" not in text
+
     def test_a_group_and_a_transaction_take_little_space(self, cluster):
         cluster.create_topic("orders", 3)
         producer = Producer({**cluster.client_config, "transactional.id": "shop"})

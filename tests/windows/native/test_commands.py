@@ -46,6 +46,7 @@ class TestDetached:
         assert note["bootstrap"].encode() in odradek("dev", "status")
         assert b"WARNING" not in (shown := odradek("dev", "logs", "-n", "1000"))
         assert b"INFO" in shown
+        assert b"\\r\n" not in shown
 
     def test_the_console_and_the_metrics(self, note):
         odradek("topics", "create", "shown")
