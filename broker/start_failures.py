@@ -12,7 +12,7 @@ import socket
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from odradek._platform import IS_WINDOWS
+from odradek._platform import ALTERNATIVE, IS_WINDOWS
 from odradek._platform.files import os
 from odradek.broker.cluster.feature_listener import IncompatibleFeaturesError
 from odradek.broker.config._stored_refusal import StoredConfigError
@@ -76,7 +76,7 @@ def config_explained(text: str, properties: Mapping[str, str]) -> str:
     for part, cure in _CONFIG_CURES.items():
         if part in text:
             return f"{text}{named}; {cure}"
-    cure = "" if "cannot be honoured" in text else "; correct the broker configuration"
+    cure = "" if "cannot be honoured" in text or ALTERNATIVE in text else "; correct the broker configuration"
     return f"{text}{named}{cure}"
 
 

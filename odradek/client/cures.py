@@ -124,7 +124,7 @@ def describe(code: int, message: str | None) -> str:
         message = f"{error.message} {message}"
     cure = f"; {CURES[error]}" if error in CURES else ""
     if error is ErrorCode.INVALID_TOPIC_EXCEPTION and message and "collides" in message:
-        cure = "; '.' and '_' count as the same: choose another name"
+        cure = "; " + ("" if "letter case" in message else "'.' and '_' count as the same: ") + "choose another name"
     if error is ErrorCode.INVALID_PARTITIONS and message and "too large" in message:
         cure = ""  # the broker's message has the remedy
     if error is ErrorCode.NOT_ENOUGH_REPLICAS and message and "The disk of" in message:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from odradek._platform import IS_WINDOWS
 from odradek.cli._connection.client_settings import read_settings
 from odradek.client.errors import CommandError
 from odradek.dev._registry_note import DOWN, RegistryNote
@@ -33,10 +34,9 @@ def dev_registry(
         return None
     note = RegistryNote.of(cluster)
     if note is None:
+        cure = "use WSL" if IS_WINDOWS else "start it with the `schemas` extra installed and without --no-registry"
         raise CommandError(
-            "the cluster of `odradek dev` has no schema registry: start it with the `schemas` extra installed and "
-            "without --no-registry, or pass --schema-registry",
-            exit_code=2,
+            f"the cluster of `odradek dev` has no schema registry: {cure}, or pass --schema-registry", exit_code=2
         )
     if note.state == DOWN:
         raise CommandError("the schema registry of `odradek dev` has exited; see `odradek dev logs`")

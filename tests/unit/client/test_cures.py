@@ -28,6 +28,8 @@ def test_certificates(alert: str, cure: str) -> None:
 def test_names_of_topics() -> None:
     collides = describe(ErrorCode.INVALID_TOPIC_EXCEPTION, "Topic 'a_b' collides with existing topics: a.b")
     assert collides.endswith("'.' and '_' count as the same: choose another name")
+    in_case = "Topic 'A' collides with existing topic 'a': the file system ignores letter case."
+    assert describe(ErrorCode.INVALID_TOPIC_EXCEPTION, in_case).endswith("EXCEPTION); choose another name")
     too_many = describe(ErrorCode.INVALID_PARTITIONS, "The assignment of 150000 partitions is too large.")
     assert too_many.endswith("too large. (INVALID_PARTITIONS)")
     assert describe(ErrorCode.INVALID_TOPIC_EXCEPTION, None).endswith("use only letters, digits, '.', '_' and '-'")
