@@ -95,7 +95,7 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     if call.request.include_damage:
         _add_damage(response, manager.log_manager)
         for result in (each for each in results if not each.error_code):
-            for log in by_directory.get(result.log_dir, ()):
+            for log in by_directory.get(long_path(result.log_dir), ()):
                 response.set_aside += _set_aside(log, call.request.remove_set_aside)
     return response
 
@@ -104,7 +104,7 @@ def _set_aside(log: PartitionLog, unwanted: list[SetAsideFile]) -> list[SetAside
     """What is left of its files. One that has changed since it was listed stays."""
     (topic, partition), named = log.topic_partition, {(each.path, each.size) for each in unwanted}
     files = [
-        SetAsideFile(topic=topic, partition=partition, path=os.path.join(log.directory, name), size=size)
+        SetAsideFile(topic=topic, partition=partition, path=plain_path(os.path.join(log.directory, name)), size=size)
         for name, size in set_aside_sizes(log).items()
     ]
     if doomed := [os.path.basename(each.path) for each in files if (each.path, each.size) in named]:

@@ -52,7 +52,7 @@ def _launcher(target: Path) -> None:
     try:
         if target.exists() and target.read_bytes() != LAUNCHER.encode():
             raise CommandError(f"{target} is another program; delete it, or choose another name")
-        target.write_text(LAUNCHER, encoding="utf-8")
+        target.write_bytes(LAUNCHER.encode())
     except OSError as error:
         raise CommandError(f"{target} cannot be written: {error.strerror}") from None
     click.echo(f"{target}: use it as: spark-submit --py-files odradek-spark.zip {target} JOB")

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-import tempfile
 from pathlib import Path
 
+from odradek._platform.files import os
 from odradek.client.errors import CommandError
+from odradek.dev._unmocked import random_hex
 
 _BROKER = re.compile(r"broker-([0-9]+)")
 _PARTITION = re.compile(r".+-[0-9]+")
@@ -16,7 +17,7 @@ def prepare_directory(directory: Path, brokers: int) -> None:
     """Create it. Raises CommandError if it cannot be written, or has partitions of brokers that would not start."""
     try:
         directory.mkdir(parents=True, exist_ok=True)
-        tempfile.TemporaryFile(dir=directory).close()
+        _probe(directory)
         needed = max(map(_brokers_needed, directory.iterdir()), default=0)
     except OSError as error:
         raise CommandError(f"--data-dir {directory} cannot be written: {error.strerror}") from None
@@ -26,6 +27,13 @@ def prepare_directory(directory: Path, brokers: int) -> None:
             f"start with --brokers {needed}, or choose another --data-dir",
             exit_code=2,
         )
+
+
+def _probe(directory: Path) -> None:
+    """On Windows, `tempfile` would take a denial for a name that is in use, and try other names for hours."""
+    file = directory / f".probe-{random_hex(8)}"
+    os.close(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
+    os.unlink(file)
 
 
 def _brokers_needed(path: Path) -> int:

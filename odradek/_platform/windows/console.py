@@ -20,8 +20,13 @@ _LOOK_MS = 5
 
 def prepare_streams() -> None:
     for stream in (sys.stdin, sys.stdout, sys.stderr):
-        if isinstance(stream, io.TextIOWrapper) and not stream.isatty():
+        if isinstance(stream, io.TextIOWrapper) and not _is_console(stream.buffer):
             stream.reconfigure(encoding="utf-8", errors=stream.errors, newline=None if stream is sys.stdin else "\n")
+
+
+def _is_console(stream: object) -> bool:
+    """`isatty` holds for NUL too."""
+    return type(getattr(stream, "raw", stream)).__name__ == "_WindowsConsoleIO"
 
 
 def wait_for_input(source: BinaryIO, wait_s: float | None) -> bool:
@@ -36,7 +41,7 @@ def wait_for_input(source: BinaryIO, wait_s: float | None) -> bool:
 
 def _has_input(source: BinaryIO) -> bool:
     """A console has input from the first key of a line on; the read then waits for the rest."""
-    if type(getattr(source, "raw", None)).__name__ == "_WindowsConsoleIO":  # `isatty` holds for NUL too
+    if _is_console(source):
         return bool(msvcrt.kbhit())
     try:
         return bool(checked(win32pipe.PeekNamedPipe, msvcrt.get_osfhandle(source.fileno()), 0)[1])

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from kazoo.hosts import collect_hosts
 
+from odradek._platform import IS_WINDOWS
 from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.security._zookeeper_options import session_options
@@ -45,6 +46,11 @@ def connected(
             # The server would create a store here, or import the Java server's.
             if not any(snapshots.files(directory, kind) for kind in ("log", "snapshot")):
                 raise CommandError(f"{directory} has no data of the embedded ZooKeeper")
+            if IS_WINDOWS:
+                raise CommandError(
+                    f'--zookeeper-dir is not available on Windows; run `odradek zookeeper --data-dir "{directory}"`, '
+                    "and pass its address with --zookeeper"
+                )
             server = SocketZooKeeper(directory, CommandError)
             stack.callback(server.stop)
             socket_path = server.socket_path

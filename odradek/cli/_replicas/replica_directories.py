@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -91,15 +92,20 @@ def cancel(client: ClusterClient, wanted: Directories) -> list[Replica]:
 
 def status(directory: str, place: Place) -> str:
     """How far a replica is on its way to a directory."""
-    if place.current == directory:
+    if _is_same(place.current, directory):
         return "is completed"
     if place.future is not None:
         return (
             "is still in progress"
-            if place.future == directory
+            if _is_same(place.future, directory)
             else f"is in progress with a different target: {place.future}"
         )
     return "is not active: there is no replica" if place.current is None else f"is not active: it is in {place.current}"
+
+
+def _is_same(reported: str | None, planned: str) -> bool:
+    """A broker accepts a final slash, and on Windows slashes for backslashes."""
+    return reported is not None and os.path.normpath(reported) == os.path.normpath(planned)
 
 
 def _alter(client: ClusterClient, wanted: Mapping[Replica, str]) -> dict[Replica, ErrorCode]:

@@ -64,3 +64,8 @@ def test_every_refusal_of_one_key_names_key_and_value_in_one_line(value: str) ->
         assert name in line or name == "node.id", line  # which is told as broker.id
         assert value in line or value.upper() in line or "can only be set dynamically" in line, line
         assert "\n" not in line
+
+
+def test_what_windows_lacks_has_one_remedy():
+    text = "Kerberos is not available on Windows; use WSL or the container image"
+    assert config_explained(text, {}) == text

@@ -11,7 +11,7 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 from confluent_kafka import ShareConsumer
-from support import IS_WINE, ODRADEK, START_S, descendants, eventually, have_ended, run
+from support import IS_WINE, ODRADEK, START_S, descendants, eventually, have_ended, python, run
 
 DEV = ("dev", "--brokers=1", "--port=0", f"--ready-timeout-ms={START_S * 1000}")
 REFUSAL = rb"[^\n]* is not available on Windows; use WSL or the container image\s*"
@@ -108,6 +108,24 @@ win32console.AttachConsole(int(sys.argv[1]))
 win32api.SetConsoleCtrlHandler(None, True)
 win32console.GenerateConsoleCtrlEvent(0, 0)
 """
+DENIED = """
+import os, pathlib, pywintypes, win32file
+from odradek.client.errors import CommandError
+from odradek.dev.data_directory import prepare_directory
+
+def create_file(*_):
+    raise pywintypes.error(5, "CreateFile", "Access is denied")
+
+def open_file(*_):
+    attempts.pop()
+    raise PermissionError(13, "Access is denied")
+
+win32file.CreateFile, os.open, attempts = create_file, open_file, [None] * 1000
+try:
+    prepare_directory(pathlib.Path({directory!r}), 1)
+except CommandError as error:
+    print(error)
+"""
 
 
 def test_ctrl_c_stops_the_cluster_cleanly(tmp_path):
@@ -121,6 +139,18 @@ def test_ctrl_c_stops_the_cluster_cleanly(tmp_path):
         finally:
             dev.kill()
     assert (tmp_path / "broker-0" / "data" / ".kafka_cleanshutdown").exists()
+    _, refusal = run(ODRADEK, "configs", "delete", f"--zookeeper-dir={tmp_path}", "--broker=0", "log.dirs", code=1)
+    assert re.fullmatch(rb"odradek: --zookeeper-dir is not available on Windows; run `odradek zookeeper .*\n", refusal)
+
+
+def test_a_data_directory_that_denies_new_files_is_refused(tmp_path):
+    """Wine has no ACLs that deny its user anything, so the program's own calls are refused."""
+    assert "cannot be written: Access is denied" in python(DENIED.format(directory=str(tmp_path)))
+
+
+def test_any_text_can_be_written_to_nul():
+    program = "from odradek._platform.streams import prepare_streams; prepare_streams(); print('\\u6f22')"
+    subprocess.run([sys.executable, "-c", program], stdout=subprocess.DEVNULL, check=True)
 
 
 def test_a_port_in_use_is_not_taken():

@@ -183,6 +183,18 @@ def test_recovery_cuts_a_torn_write_and_forgets_a_deletion_that_was_held_up(clus
     assert values(cluster, "undead") == []
 
 
+def test_a_file_that_is_set_aside_is_listed_and_removed(cluster):
+    cluster.produce("aside", "1")
+    cluster.stop_broker(0)
+    (file := data_of(cluster) / "aside-0" / f"{FIRST_SEGMENT}.salvaged").write_bytes(b"no batch")
+    cluster.start_broker(0)
+    command = ODRADEK, "log", "set-aside", "--bootstrap-server", cluster.bootstrap_servers
+    assert file.name.encode() in (listed := run(*command)[0])
+    assert b"\\\\?" not in listed
+    run(*command, "--remove")
+    assert not file.exists()
+
+
 def test_a_stopped_directory_verifies(cluster):
     for topic in ("aux.verified", "v" * 249):
         cluster.produce(topic, "1")
@@ -197,7 +209,7 @@ def test_a_replica_moves_to_another_directory_although_its_file_is_held(tmp_path
     with started(config=CONFIG | {"log.dirs": f"{first},{second}"}) as cluster, Scanner(tmp_path):
         fill(cluster, "moved", 1)
         source, target = (first, second) if (first / "moved-0").exists() else (second, first)
-        partition = {"topic": "moved", "partition": 0, "replicas": [0], "log_dirs": [str(target)]}
+        partition = {"topic": "moved", "partition": 0, "replicas": [0], "log_dirs": [target.as_posix()]}
         (plan := tmp_path / "plan.json").write_text(json.dumps({"version": 1, "partitions": [partition]}))
         with hold(source / "moved-0" / FIRST_SEGMENT):
             run(ODRADEK, "reassign", "execute", str(plan), "--bootstrap-server", cluster.bootstrap_servers)
@@ -205,4 +217,6 @@ def test_a_replica_moves_to_another_directory_although_its_file_is_held(tmp_path
             cluster.produce("moved", "last")
         eventually(lambda: not list(source.glob("moved*")))
         assert len(values(cluster, "moved")) == 101
+        verified, _ = run(ODRADEK, "reassign", "verify", str(plan), "--bootstrap-server", cluster.bootstrap_servers)
+        assert f"{target.as_posix()} is completed".encode() in verified
         assert logged(cluster) == []
