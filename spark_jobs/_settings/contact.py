@@ -13,7 +13,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from odradek.spark_jobs._settings.scratch import scratch_file
+from odradek.spark_jobs._settings.scratch import scratch_directory, scratch_file
 
 _reached: set[str] = set()
 
@@ -43,6 +43,6 @@ class Contact:
         # Every task has imported PySpark, whereas a command may run where it is not installed.
         tasks = getattr(sys.modules.get("pyspark"), "TaskContext", None)
         task = None if tasks is None else tasks.get()
-        if task is None:
+        if task is None or not scratch_directory():
             return None
         return scratch_file("reached", self.servers, task.getLocalProperty("spark.jobGroup.id"))
