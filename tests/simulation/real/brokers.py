@@ -268,6 +268,12 @@ class Cluster:
         state = self.state_of(partition)
         return state is not None and state.leader == broker
 
+    def end_offset(self, broker: int, partition: tuple[str, int]) -> int | None:
+        """None unless the broker is serving, and has that log."""
+        found = self.brokers[broker]
+        log = found.server.log_manager.get_log(TopicPartition(*partition)) if found.serving else None
+        return None if log is None else log.log_end_offset
+
     def state_of(self, partition: TopicPartition) -> PartitionState | None:
         """As ZooKeeper has it."""
         node = self.zookeeper.nodes.get(paths.partition_state(partition))

@@ -157,7 +157,7 @@ class Run:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
         control = ControlHistory(self.history)
         cluster.net.taps.append(control)
-        self.znodes = Znodes(cluster.zookeeper, self.history, control, self.groups.now)
+        self.znodes = Znodes(cluster.zookeeper, self.history, control, self.groups.now, cluster.end_offset)
         cluster.runtime.watchers.append(self.znodes.check)
         cluster.runtime.watchers.append(Absences(cluster, self.znodes, self.history).check)
         cluster.runtime.watchers.append(KeptDecisions(cluster, self.history).check)

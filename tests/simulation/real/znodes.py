@@ -28,12 +28,18 @@ class Znodes:
     """`check` looks at what was written since the last time: after every step of the simulation."""
 
     def __init__(
-        self, zookeeper: ZooKeeperModel, history: History, control: ControlHistory, now_ns: Callable[[], int]
+        self,
+        zookeeper: ZooKeeperModel,
+        history: History,
+        control: ControlHistory,
+        now_ns: Callable[[], int],
+        end_offset: Callable[[int, tuple[str, int]], int | None],
     ) -> None:
         self._zookeeper = zookeeper
         self._history = history
         self._control = control
         self._now_ns = now_ns
+        self._end_offset = end_offset
         self._checked = 0
         self._unrest_at = (-1, -1)
         self._unrest: str | None = None
@@ -114,7 +120,7 @@ class Znodes:
         if state.leader_epoch < before.leader_epoch:
             broken(Invariant.LEADER_EPOCH, "the leader's epoch went back")
         in_sync = set(before.isr)
-        if before.leader == -1 and (self.has_losses or state.leader in self._eligible.get(path, ())):
+        if before.leader == -1 and (self.has_losses or self._has_all_committed(state.leader, path, before)):
             in_sync.add(state.leader)
         if state.leader not in (before.leader, -1):
             if state.leader not in in_sync:
@@ -126,6 +132,12 @@ class Znodes:
         changed_by_leader = state.leader_epoch == before.leader_epoch and set(state.isr) != set(before.isr)
         if changed_by_leader and not self._control.was_proposed(partition_of(path)[1], state):
             broken(Invariant.ISR_PROPOSED, "no leader has asked for this ISR")
+
+    def _has_all_committed(self, broker: int, path: str, state: PartitionState) -> bool:
+        """An eligible replica has. So has any other while the logs of all candidates are empty."""
+        eligible = self._eligible.get(path, ())
+        ends = (self._end_offset(each, partition_of(path)) for each in (*state.isr, *eligible))
+        return broker in eligible or all(end == 0 for end in ends)
 
     def check_end(self) -> None:
         """Nothing is left of what was under way, and orders that were answered are carried out."""
