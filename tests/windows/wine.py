@@ -33,6 +33,13 @@ def windows_path(path):
     return "Z:" + str(path).replace("/", "\\")
 
 
+def _wine():
+    """The command. A randomly placed heap takes an address that Debian's Wine needs, in one of some thousand starts."""
+    fixed = ["setarch", "--addr-no-randomize"]
+    is_allowed = subprocess.run([*fixed, "true"], capture_output=True, check=False).returncode == 0  # not in Docker
+    return [*fixed, "wine"] if is_allowed else ["wine"]
+
+
 class Wine:
     """A prefix with an interpreter, and the wheel that this has built."""
 
@@ -86,7 +93,7 @@ class Wine:
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(("PYT", "PIP_", "ODRA"))}
         environment = inherited | self.variables
         done = subprocess.run(
-            ["wine", *command], env=environment, cwd=self.drive, input=b"", stdout=PIPE, stderr=STDOUT, check=False
+            [*_wine(), *command], env=environment, cwd=self.drive, input=b"", stdout=PIPE, stderr=STDOUT, check=False
         )
         return done.returncode, done.stdout.decode(errors="replace")
 
