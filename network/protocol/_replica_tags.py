@@ -261,7 +261,7 @@ class Duty(IntEnum):
     """What a leader needs of a follower whose disk is full."""
 
     ASK_AGAIN = 0
-    """The broker does not lead the partition in that epoch."""
+    """The broker does not lead the partition in that epoch, or it lets more urgent partitions go first."""
     PAUSE = 1
     CATCH_UP = 2
     """Producers are refused, so the follower may be able to join the ISR again."""

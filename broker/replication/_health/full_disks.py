@@ -178,8 +178,11 @@ class FullDisks:
             with partition.lock:
                 log = partition.local_log(full.leader_epoch, require_leader=True)
                 follower = partition.follower(broker, full.leader_epoch)
+                is_first = not follower.full_directory
                 follower.full_directory, follower.full_at_ms = full.directory, self._clock.wall_ms()
                 duty = _duty_of(partition, log, broker, full)
+                if is_first and duty is Duty.COPY and _has_other_copier(partition, log):
+                    duty = Duty.ASK_AGAIN  # so the partitions that depend on it get its reserve first
                 follower.is_paused = duty is Duty.PAUSE
                 with self._lock:
                     self._with_notices[partition] = None
@@ -261,6 +264,12 @@ def _can_spare(partition: Partition, log: PartitionLog, broker: int) -> bool:
     """Whether the partition can commit without this follower, although others may be full too."""
     staying = {each.broker_id for each in _live_followers(partition) if not each.is_paused} - {broker}
     return _suffice(partition, log, {partition.environment.broker_id, *staying.intersection(partition.isr_state.isr)})
+
+
+def _has_other_copier(partition: Partition, log: PartitionLog) -> bool:
+    """Whether the followers with room suffice together with the leader, which has the records even if it is full."""
+    others = _others(partition, log, from_offset=0)
+    return bool(others) and _suffice(partition, log, {partition.environment.broker_id, *others})
 
 
 def _duty_of(partition: Partition, log: PartitionLog, broker: int, full: FullReplica) -> Duty:

@@ -5,6 +5,7 @@ import logging
 import pytest
 
 from odradek.broker.coordinator.internal_topic import read_batches
+from odradek.broker.replication._availability import has_room
 from odradek.broker.replication._health.backlog import Backlog
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.follower.leader_endpoint import RemoteLeader
@@ -97,6 +98,37 @@ def test_one_slow_follower_stops_no_producer_above_the_reserve(site):
     for _ in range(10):
         assert site.write(RESERVE // 20).error_code == E.NONE
         site.cluster.runtime.run_for(50)
+
+
+@pytest.mark.parametrize(("tenths", "isr"), [(2, {1, 2, 3}), (5, {1, 2})])
+def test_a_full_follower_first_copies_what_nobody_else_can(site, tenths, isr):
+    """Broker 2 has room. It can commit one topic with its full leader, and the other only with broker 3."""
+    for name in ("in-the-other-directory", "needy"):
+        topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1)
+        topic.assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=[2, 3])]
+        topic.configs = [CreatableTopicConfig(name="segment.bytes", value=str(1 << 20))]
+        topic.configs += [CreatableTopicConfig(name="min.insync.replicas", value="2")]
+        site.ask(4, CreateTopicsRequest(topics=[topic], timeout_ms=3_000), 4)
+    site.cluster.runtime.run_for(500)
+    (needy,) = site.cluster.brokers[3].server.log_manager.logs_by_topic("needy")
+    assert needy.parent_dir == site.log(3).parent_dir
+    late, fetch, size = [1, 2], ReplicaFetcher._fetch, RESERVE * tenths // 10
+
+    def is_late(fetcher):
+        return fetcher._partitions.availability.disks is needy.env.disks and fetcher._leader.leader_id in late
+
+    site.patch(ReplicaFetcher, "_fetch", lambda fetcher: not is_late(fetcher) and fetch(fetcher))
+    site.cluster.runtime.run_for(300)
+    site.write(size)
+    site.ask(2, wire.produce_request("needy", wire.batch([bytes(size)]), acks=1), 9)
+    site.leave(FULL, 1)
+    site.leave(FULL, 3, wait_ms=0)
+    site.wait(lambda: not has_room(needy))
+    late.remove(1)
+    site.cluster.runtime.run_for(500)
+    late.clear()
+    site.settle(*isr)
+    assert (site.log(1).high_watermark, needy.high_watermark) == (3, 1)
 
 
 def test_a_follower_that_reports_late_has_no_more_room_than_the_others_on_its_disk(site):
