@@ -46,11 +46,12 @@ def _cut(machines: Machines, victim: int, stack: ExitStack) -> None:
 
 
 def _flap(machines: Machines, victim: int, stack: ExitStack) -> None:
+    """TCP doubles its wait after each loss, so it could miss every gap that is shorter than a cut."""
     for _ in range(5):
         with ExitStack() as cut:
             _cut(machines, victim, cut)
             time.sleep(4)
-        time.sleep(3)
+        time.sleep(5)
 
 
 def _lose(machines: Machines, victim: int, stack: ExitStack) -> None:
