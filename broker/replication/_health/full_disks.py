@@ -180,9 +180,7 @@ class FullDisks:
                 follower = partition.follower(broker, full.leader_epoch)
                 is_first = not follower.full_directory
                 follower.full_directory, follower.full_at_ms = full.directory, self._clock.wall_ms()
-                duty = _duty_of(partition, log, broker, full)
-                if is_first and duty is Duty.COPY and _has_other_copier(partition, log):
-                    duty = Duty.ASK_AGAIN  # so the partitions that depend on it get its reserve first
+                duty = _duty_of(partition, log, broker, full, is_first_notice=is_first)
                 follower.is_paused = duty is Duty.PAUSE
                 with self._lock:
                     self._with_notices[partition] = None
@@ -266,19 +264,18 @@ def _can_spare(partition: Partition, log: PartitionLog, broker: int) -> bool:
     return _suffice(partition, log, {partition.environment.broker_id, *staying.intersection(partition.isr_state.isr)})
 
 
-def _has_other_copier(partition: Partition, log: PartitionLog) -> bool:
-    """Whether the followers with room suffice together with the leader, which has the records even if it is full."""
-    others = _others(partition, log, from_offset=0)
-    return bool(others) and _suffice(partition, log, {partition.environment.broker_id, *others})
-
-
-def _duty_of(partition: Partition, log: PartitionLog, broker: int, full: FullReplica) -> Duty:
+def _duty_of(partition: Partition, log: PartitionLog, broker: int, full: FullReplica, *, is_first_notice: bool) -> Duty:
     """Until a new leader has heard from the other followers, a full one neither leaves the ISR nor joins it."""
     is_member = broker in partition.isr_state.maximal
-    if _suffice(partition, log, _others(partition, log, from_offset=0 if is_member else -1)):
+    others = _others(partition, log, from_offset=0 if is_member else -1)
+    if _suffice(partition, log, others):
         return Duty.PAUSE
     if is_member:
-        return Duty.PAUSE if not full.can_copy and _can_spare(partition, log, broker) else Duty.COPY
+        if not full.can_copy and _can_spare(partition, log, broker):
+            return Duty.PAUSE
+        # A full leader has the records too. If the others suffice with it, needier partitions get the reserve first.
+        can_wait = is_first_notice and others and _suffice(partition, log, {partition.environment.broker_id, *others})
+        return Duty.ASK_AGAIN if can_wait else Duty.COPY
     if partition.is_under_min_isr:
         return Duty.COPY if full.can_copy else Duty.PAUSE
     return Duty.CATCH_UP if full.can_catch_up else Duty.PAUSE

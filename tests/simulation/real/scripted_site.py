@@ -51,13 +51,13 @@ class Site:
         self.produce(records)
         self.cluster.runtime.run_for(500)  # until the followers have the high watermark
 
-    def create_topic(self, controller=4, **config):
+    def create_topic(self, controller=4, *, topic_name=TP.topic, replicas=(1, 2, 3), **config):
         given = {"segment.bytes": "700", **{name.replace("_", "."): str(value) for name, value in config.items()}}
         topic = CreatableTopic(
-            name=TP.topic,
+            name=topic_name,
             num_partitions=-1,
             replication_factor=-1,
-            assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=[1, 2, 3])],
+            assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=list(replicas))],
             configs=[CreatableTopicConfig(name=name, value=value) for name, value in given.items()],
         )
         request = CreateTopicsRequest(topics=[topic], timeout_ms=3_000)

@@ -13,12 +13,6 @@ from odradek.controller.zk._full_brokers import read_full_brokers
 from odradek.log._directory.reserves import Reserves
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.errors import ErrorCode as E
-from odradek.network.protocol.messages.create_topics import (
-    CreatableReplicaAssignment,
-    CreatableTopic,
-    CreatableTopicConfig,
-    CreateTopicsRequest,
-)
 from tests.simulation.real import full_disks
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.full_disks import RESERVE, FullDisks
@@ -104,11 +98,7 @@ def test_one_slow_follower_stops_no_producer_above_the_reserve(site):
 def test_a_full_follower_first_copies_what_nobody_else_can(site, tenths, isr):
     """Broker 2 has room. It can commit one topic with its full leader, and the other only with broker 3."""
     for name in ("in-the-other-directory", "needy"):
-        topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1)
-        topic.assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=[2, 3])]
-        topic.configs = [CreatableTopicConfig(name="segment.bytes", value=str(1 << 20))]
-        topic.configs += [CreatableTopicConfig(name="min.insync.replicas", value="2")]
-        site.ask(4, CreateTopicsRequest(topics=[topic], timeout_ms=3_000), 4)
+        site.create_topic(topic_name=name, replicas=(2, 3), min_insync_replicas=2, segment_bytes=1 << 20)
     site.cluster.runtime.run_for(500)
     (needy,) = site.cluster.brokers[3].server.log_manager.logs_by_topic("needy")
     assert needy.parent_dir == site.log(3).parent_dir
@@ -160,10 +150,7 @@ def test_a_backlog_does_not_make_each_append_visit_all_partitions(site, slow, co
 
 @pytest.mark.parametrize("acks", [0, 1, -1])
 def test_writes_wait_whole_and_in_order_for_followers_that_have_yet_to_copy(site, acks):
-    other = CreatableTopic(name="other", num_partitions=-1, replication_factor=-1)
-    other.assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=[1])]
-    other.configs = [CreatableTopicConfig(name="segment.bytes", value=str(1 << 20))]
-    site.ask(4, CreateTopicsRequest(topics=[other], timeout_ms=3_000), 4)
+    site.create_topic(topic_name="other", replicas=(1,), segment_bytes=1 << 20)
     site.leave(TIGHT, 2, 3)
     held, logs = site.hold_back(2, 3), [site.log(1), *site.cluster.brokers[1].server.log_manager.logs_by_topic("other")]
     sizes = [RESERVE // 2, *range(1, 7)]
