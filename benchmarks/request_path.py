@@ -30,6 +30,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
 from dataclasses import dataclass
 from pathlib import Path
 from types import CodeType, FrameType, SimpleNamespace
@@ -90,6 +91,10 @@ class Loop:
     def call_soon(self, function: Callable[..., None], *arguments: Any) -> None:
         self._soon.append((function, arguments))
 
+    def call_soon_threadsafe(self, function: Callable[..., None], *arguments: Any) -> None:
+        """Only the end of one of the `_ColdReads` comes this way, and so on the driving thread."""
+        function(*arguments)
+
     def ignore(self, *arguments: Any) -> None:
         pass
 
@@ -102,6 +107,16 @@ class Loop:
                 function(*arguments)
 
 
+class _ColdReads:
+    """The system may evict a page at any time. It is read again at once, so that its response leaves in its turn."""
+
+    def submit(self, read: Callable[..., None], *arguments: Any) -> Future[None]:
+        read(*arguments)
+        done: Future[None] = Future()
+        done.set_result(None)
+        return done
+
+
 class DrivenConnection:
     """One connection of a broker, driven by hand."""
 
@@ -110,8 +125,7 @@ class DrivenConnection:
         self._metrics = RequestMetrics(broker.metrics)
         uncounted: Any = SimpleNamespace(release=self._loop.ignore)
         table = ConnectionTable(cast(Any, self._loop), "PLAINTEXT", uncounted, CLOCK, -1, -1)
-        unused: Any = None
-        writer = self.writer = ResponseWriter(table, self._metrics, unused, CLOCK, lambda: None)
+        writer = self.writer = ResponseWriter(table, self._metrics, cast(Any, _ColdReads()), CLOCK, lambda: None)
         writer.thread_id = threading.get_ident()
         self._reader = RequestReader(
             table,

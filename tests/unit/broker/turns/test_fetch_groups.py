@@ -15,6 +15,7 @@ from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from odradek.network.server import outbox
 from tests.support.wire import batch, fresh_name, records_of
 from tests.unit.broker.turns.driven import driven_broker
 
@@ -232,3 +233,16 @@ def test_the_functions_for_a_consumer_of_one_partition_still_serve_it(broker, to
     context = broker.context.fetch_manager.context(shape.version, 0, -1, False, [(key, wanted)], (), None)
     respond_to_consumer(call_of(requests[0], broker.context), context, key, tp, result)
     assert (params.max_bytes, counts(clients[0].response())) == (1000, {0: 1})
+
+
+def test_records_that_have_left_the_page_cache_are_sent(broker, topic, monkeypatch):
+    write(broker, topic, 0, 1, size=40_000)
+    write(broker, topic, 0, 1, size=40_000)
+    probed = []
+    monkeypatch.setattr(outbox, "read_cached", lambda *_: None)
+    monkeypatch.setattr(outbox, "in_page_cache", lambda *place: bool(probed.append(place)))
+    client = broker.client()
+    fetch(client, topic, from_start(2))
+    broker.turn(client)
+    assert counts(client.response()) == {0: 2, 1: 2}
+    assert probed
