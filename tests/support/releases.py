@@ -39,6 +39,8 @@ RESERVE_RELEASE = "8bb7b05"
 DRAINS_RELEASE = "be23347"
 # The first with isolation, and with the claims of Spark's tasks.
 CLAIMS_RELEASE = "02057fe"
+# The first with portions, and with topics in the markers of Spark's writes.
+PORTIONS_RELEASE = "d24883c"
 RELEASES = [
     JAVA_RELEASE,
     EMBEDDED_RELEASE,
@@ -51,6 +53,7 @@ RELEASES = [
     RESERVE_RELEASE,
     DRAINS_RELEASE,
     CLAIMS_RELEASE,
+    PORTIONS_RELEASE,
 ]
 FIXTURES = GOLDEN / "releases"
 
