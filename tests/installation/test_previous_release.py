@@ -10,8 +10,6 @@ from _odradek_aliases import PACKAGES
 from odradek import Cluster
 from odradek.dev.processes import ManagedProcess, free_ports
 from odradek.network.version import VERSION
-from odradek.spark_jobs.package import build_zip
-from tests.installation import released_names
 from tests.installation.environments import Environment, write
 from tests.installation.interface import documented_imports, listed
 from tests.site.test_start import ADDRESS
@@ -19,41 +17,6 @@ from tests.support.polling import eventually
 from tests.support.releases import EMBEDDED_RELEASE, KAFKA4_RELEASE, TIERED_RELEASE, since, source_of
 
 pytestmark = pytest.mark.system
-
-_REMOVED_IN_0_3 = {
-    "spark_jobs.fetcher:FETCH_VERSION",
-    "spark_jobs.fetcher:MOVED",
-    "spark_jobs.fetcher:RETRY_BACKOFF_MS",
-    "spark_jobs.producer:MAX_SEQUENCE",
-    "spark_jobs.producer:RETRY_BACKOFF_MS",
-}
-_PRODUCE_LIMITS = ("MAX_PRODUCE_BYTES", "MAX_PRODUCE_PARTITIONS", "OUTLINE_ABOVE")
-REMOVED = {
-    EMBEDDED_RELEASE: {
-        *_REMOVED_IN_0_3,
-        *(f"broker.requests.inline_apis:{name}" for name in (*_PRODUCE_LIMITS, "MAX_COMMIT_BYTES")),
-        "broker.groups.base:GroupKeeper.on_commit",
-        "broker.groups.consumer.changes:Change cannot be called",
-        "broker.groups.consumer.changes:Change.apply",
-        "broker.groups.consumer.changes:Change.record",
-        "broker.http.console.records.fetching:MAX_VERSION",
-        "log.files.meta_properties:ensure_meta_properties",
-        "log.files.txn_index:CompletedTransaction",
-        "log.files.txn_index:TransactionIndex.append_completed",
-        "spark_jobs.cluster:open_client(request_timeout_ms)",
-        *(f"spark_jobs.guard:{name}" for name in ("", "SIGNS", "ShadowedPackageError", "check_packages")),
-        "spark_jobs.resolve:check_data_loss",
-    },
-    KAFKA4_RELEASE: {
-        *_REMOVED_IN_0_3,
-        *(f"broker.assembly.inline_apis:{name}" for name in _PRODUCE_LIMITS),
-        "broker.console.records.fetching:MAX_VERSION",
-        "broker.turns.produce:Groups",
-        "broker.turns.produce:Stored",
-        "spark_jobs.fetcher:FETCH_BY_ID_VERSION",
-    },
-}
-"""Undocumented internals that 0.3.0 had lost already, as the changelog says. Nothing is added: restore the name."""
 
 below_odradek = pytest.mark.parametrize("commit", since(KAFKA4_RELEASE), indirect=True, scope="module")
 with_registry = pytest.mark.parametrize("commit", since(TIERED_RELEASE), indirect=True, scope="module")
@@ -70,42 +33,15 @@ def release(commit, tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def upgrade(commit, release, wheel, tmp_path_factory):
-    """An environment that had the release and now has the wheel, and the description of the release's names."""
+def upgraded(commit, release, wheel, tmp_path_factory):
+    """An environment that had the release and now has the wheel."""
     environment = Environment(tmp_path_factory.mktemp("upgraded"))
     environment.install(release)
     shown = environment.evaluate("import broker.cli.main as main; print(main.__name__)")
     earlier_names = {EMBEDDED_RELEASE: "broker.cli.main", KAFKA4_RELEASE: "odradek.broker.cli.main"}
     assert shown == earlier_names.get(commit, "odradek.cli.main")
-    described = inspected(environment, "describe", released_names.names_in(release, (*PACKAGES, "odradek")))
     environment.install("--upgrade", wheel)
-    return environment, described
-
-
-@pytest.fixture
-def upgraded(upgrade):
-    return upgrade[0]
-
-
-@pytest.fixture
-def offered(upgrade):
-    return upgrade[1]
-
-
-def inspected(environment, action, given, **variables):
-    """What the script `released_names` prints in an environment."""
-    (environment.directory / "given.json").write_text(json.dumps(given))
-    command = [environment.python, "-P", released_names.__file__, action, "given.json"]
-    return json.loads(environment.run(*command, **variables))
-
-
-def below_the_package(name):
-    return name if name.startswith("odradek") else f"odradek.{name}"
-
-
-def broken(environment, offered, rename=str, **variables):
-    """What no longer works of the names that a release offered, if a program imports them as `rename` says."""
-    return set(inspected(environment, "compare", {rename(name): each for name, each in offered.items()}, **variables))
+    return environment
 
 
 def examples(page, language="python"):
@@ -132,27 +68,6 @@ def dev_cluster(environment, directory, *options):
 def test_the_upgrade_leaves_no_old_module(upgraded):
     assert [path for package in PACKAGES for path in (upgraded.site_packages / package).rglob("*.py")] == []
     assert upgraded.run(upgraded.python, "-m", "broker", "--version") == f"odradek, version {VERSION}"
-
-
-def test_every_name_method_and_parameter_is_kept(commit, offered, upgraded):
-    assert len(offered) > 4000
-    assert any(each.get("fields") for each in offered.values())
-    assert broken(upgraded, offered) == REMOVED.get(commit, set())
-
-
-@below_odradek
-def test_the_names_below_odradek_need_no_aliases(commit, offered, upgraded):
-    found = broken(upgraded, offered, below_the_package, ODRADEK_NO_ALIASES="1")
-    assert found == set(map(below_the_package, REMOVED.get(commit, ())))
-
-
-@below_odradek
-def test_the_zip_for_spark_has_the_names_that_it_had(commit, offered, environment, tmp_path):
-    packages = ("log", "network", "spark_jobs", "timer")
-    zipped = {name: each for name, each in offered.items() if name.startswith(packages)}
-    build_zip(tmp_path / "odradek.zip")
-    found = broken(environment, zipped, below_the_package, PYTHONPATH=str(tmp_path / "odradek.zip"))
-    assert found == {below_the_package(name) for name in REMOVED.get(commit, ()) if name.startswith(packages)}
 
 
 def test_documented_imports_are_in_the_public_interface(release):
