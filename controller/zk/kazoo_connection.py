@@ -1,6 +1,7 @@
 """kazoo's connection loop, changed to fail over as ZooKeeper's Java client does.
 
-- A server gets its share of the session timeout to accept the session, not all of it.
+- A server gets its share of the session timeout to accept the session, not all of it. Opening a new session needs a
+  sync of the servers' disks, so that handshake gets twice the time after each timeout, up to the session timeout.
 - A server that sends nothing for two thirds of the session timeout is dropped, however much is sent to it.
 - A name that resolves slowly does not delay the other servers.
 - After a lost connection the other servers are tried first.
@@ -24,6 +25,7 @@ from kazoo.retry import ForceRetryError
 from odradek.controller.zk._resolver import Address as Address
 from odradek.controller.zk._resolver import Resolver
 from odradek.controller.zk.handlers import Change
+from odradek.controller.zk.kazoo_log import ServerNews
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.watches import Watches, WatchKind
 from odradek.timer.chance import SystemChance
@@ -117,6 +119,23 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
         self._established = True
         self._on_connected()
         return read_timeout_ms, connect_timeout_ms
+
+    def _invoke(self, timeout_s: float, request: Any, xid: int | None = None) -> Any:
+        """kazoo sends the requests of a handshake by this method."""
+        if self.client._session_id:
+            return super()._invoke(timeout_s, request, xid)
+        news: ServerNews = self.handler.news
+        share_ms = self._session_timeout_ms / self._server_count
+        limit_ms = min(share_ms * 2 ** min(news.handshake_timeouts, self._server_count), self._session_timeout_ms)
+        self.handler.limit_silence(limit_ms)
+        try:
+            response = super()._invoke(limit_ms / 1000, request, xid)
+        except self.handler.timeout_exception:
+            news.handshake_timed_out(limit_ms)
+            raise
+        if not self.client._stopped.is_set():  # otherwise it came too late for the caller, who tries again
+            news.session_opened()
+        return response
 
     def _authenticate_with_sasl(self, host: str, timeout: float) -> None:
         """kazoo takes a connection that ends during the login for wrong credentials, and abandons the session. If they

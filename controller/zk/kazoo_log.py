@@ -12,6 +12,7 @@ from odradek.timer.news import News, of_error
 
 logger = logging.getLogger("controller.zk.kazoo_log")
 
+_HANDSHAKE = "handshake"
 # Lines of kazoo that stand here or in `kazoo_handle` with an address or a session, or that say nothing new.
 _TOLD_BETTER = (
     "Connection dropped: %s",
@@ -26,6 +27,8 @@ class ServerNews:
 
     def __init__(self, clock: Clock) -> None:
         self._news = News(clock)
+        self.handshake_timeouts = 0
+        """Since a session was last opened. Lock-free: one connection at a time opens a session."""
 
     def failed(self, server: str, error: Exception) -> None:
         """No connection to the server (`host:port`) could be made."""
@@ -37,6 +40,20 @@ class ServerNews:
         """A connection to the server was made."""
         if self._news.is_over(server):
             logger.info("ZooKeeper at %s is reachable again", server)
+
+    def handshake_timed_out(self, limit_ms: float) -> None:
+        """A server has accepted a connection, but has not opened a session within this time."""
+        self.handshake_timeouts += 1
+        if self.handshake_timeouts > 1 and self._news.is_new(_HANDSHAKE, limit_ms):
+            logger.warning(
+                "ZooKeeper has accepted %d connections without opening a session, the last for %.0f ms. "
+                "Its servers are overloaded or paused, or their disks sync slowly",
+                self.handshake_timeouts, limit_ms,
+            )  # fmt: skip
+
+    def session_opened(self) -> None:
+        self.handshake_timeouts = 0
+        self._news.is_over(_HANDSHAKE)
 
     def is_new(self, text: str) -> bool:
         """Whether a line of kazoo's was not there lately."""

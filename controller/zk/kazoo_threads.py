@@ -39,7 +39,7 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
         """Why the last connection could not be secured; empty when it could."""
         self._tls = tls
         self._socket_path = socket_path
-        self._news = news
+        self.news = news
         self._clock = SystemClock()  # sockets wait in real time
         self._socket: Any = None
         self._silence_limit_ms: float | None = None
@@ -98,7 +98,7 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
                     made.settimeout(self._capped(made.gettimeout()))
                     made = self._secure(made, host, self._tls())
         except Exception as error:
-            self._news.failed(self.server, error)
+            self.news.failed(self.server, error)
             raise
         self._socket = made
         return made
@@ -120,7 +120,7 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
             self._heard_ms = now_ms
         elif self._silence_limit_ms is not None and now_ms - self._heard_ms >= self._silence_limit_ms and not writable:
             error = KazooTimeoutError(f"no response in {self._silence_limit_ms:.0f} ms")
-            self._news.failed(self.server, error)
+            self.news.failed(self.server, error)
             raise error
         return readable, writable, []
 

@@ -4,11 +4,13 @@ import contextlib
 import queue
 import socket
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import pytest
 from kazoo.exceptions import ConnectionDropped
+from kazoo.protocol.states import KazooState
 
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import Check, Create, Exists, GetData, Multi, SetData
@@ -128,6 +130,38 @@ def test_a_connection_that_the_only_server_ignores_does_not_cost_the_session(zoo
     assert session.submit([Exists("/alive")])[0].stat.ephemeral_owner == session_id
     assert CLOCK.monotonic_ms() - began_ms >= 4_000
     assert session.session_id == session_id
+
+
+class SlowHandshakes(Proxy):
+    """It delays the first bytes of each connection, as a server does whose syncs are slow."""
+
+    delay_s = 0.0
+
+    def _pump(self, source, sink):
+        time.sleep(self.delay_s)
+        super()._pump(source, sink)
+
+
+@pytest.fixture
+def five_addresses(zookeeper):
+    """With sessions of 4 s, each has a share of 0.8 s."""
+    with contextlib.ExitStack() as stack:
+        yield ",".join(stack.enter_context(contextlib.closing(SlowHandshakes(zookeeper))).address for _ in range(5))
+
+
+def test_a_new_session_gets_more_time_after_each_timeout(five_addresses, open_session, monkeypatch, caplog):
+    monkeypatch.setattr(SlowHandshakes, "delay_s", 1.7)
+    session = open_session(five_addresses, session_timeout_ms=4000, connection_timeout_ms=15_000)
+    assert session.submit([Exists("/")])[0].ok
+    assert "accepted 2 connections without opening a session, the last for 1600 ms" in caplog.text
+
+
+def test_the_time_keeps_growing_across_the_attempts_to_replace_a_session(five_addresses, open_session, monkeypatch):
+    session = open_session(five_addresses, session_timeout_ms=4000)
+    expired = session.session_id
+    monkeypatch.setattr(SlowHandshakes, "delay_s", 1.7)
+    session._handle._on_state(KazooState.LOST)
+    assert wait_until(lambda: session.session_id not in (0, expired), CLOCK, 30_000)
 
 
 def test_sessions_on_a_frozen_server_move_to_another_before_they_expire(tmp_path, open_session):
