@@ -9,6 +9,7 @@ import sys
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
+from functools import partial
 from typing import NamedTuple
 
 from benchmarks.lost_machine.loads import SETTINGS
@@ -45,13 +46,13 @@ def _cut(machines: Machines, victim: int, stack: ExitStack) -> None:
     _drop(machines, victim, machines.network.rules("both", others), stack)
 
 
-def _flap(machines: Machines, victim: int, stack: ExitStack) -> None:
-    """TCP doubles its wait after each loss, so it could miss every gap that is shorter than a cut."""
-    for _ in range(5):
+def _flap(cuts: list[tuple[int, int]], machines: Machines, victim: int, stack: ExitStack) -> None:
+    """Each cut has its seconds, and those of the gap after it."""
+    for cut_s, gap_s in cuts:
         with ExitStack() as cut:
             _cut(machines, victim, cut)
-            time.sleep(4)
-        time.sleep(5)
+            time.sleep(cut_s)
+        time.sleep(gap_s)
 
 
 def _lose(machines: Machines, victim: int, stack: ExitStack) -> None:
@@ -152,7 +153,16 @@ FAULTS = {
     "long-cut": Fault(
         "Cut off for 11 s, with sessions of 18 s", _cut, 11, clients=_IMPATIENT, settings=_KAFKAS_SESSION
     ),
-    "flapping": Fault("Cut off five times for 4 s, with sessions of 18 s", _flap, 1, settings=_KAFKAS_SESSION),
+    "flapping": Fault(
+        "Cut off five times for 4 s, with sessions of 18 s", partial(_flap, [(4, 3)] * 5), 1, settings=_KAFKAS_SESSION
+    ),
+    # TCP doubles its wait after each loss. These cuts meet its retransmissions after about 6.5, 13 and 26 s.
+    "three-cuts": Fault(
+        "Cut off three times for up to 8 s, with sessions of 18 s",
+        partial(_flap, [(8, 3), (5, 6), (7, 3)]),
+        1,
+        settings=_KAFKAS_SESSION,
+    ),
     "failover": Fault(f"Controller killed, {_PARTITIONS:,} partitions", _kill, has_roles=True, prepare=_create_many),
     "zookeeper-restart": Fault("ZooKeeper restarted", _restart_zookeepers, 1),
     "zookeeper-leader": Fault("ZooKeeper's leader lost", _lose_zookeeper, 20, has_roles=True),

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Coroutine, Sequence
 from typing import Any, Final
 
-__all__ = ["REUSE_ADDRESS", "Selector", "connect", "refuse_quickly", "run_loop", "send_joined"]
+__all__ = ["REUSE_ADDRESS", "Selector", "connect", "limit_silence", "refuse_quickly", "run_loop", "send_joined"]
 
 REUSE_ADDRESS: Final = int(sys.platform != "win32")
 """The value of `SO_REUSEADDR` for a listener. Windows needs no option to bind a port again, and with this one it would
@@ -27,6 +27,21 @@ else:
     def connect(address: tuple[str, int], timeout_s: float) -> socket.socket:
         """`socket.create_connection` with `refuse_quickly`."""
         return socket.create_connection(address, timeout_s)
+
+
+def limit_silence(sock: socket.socket, seconds: int) -> None:
+    """Let a TCP connection with keep-alive fail once the peer's kernel has acknowledged nothing for this long.
+
+    A slow or paused process does not count, since its kernel responds. Only Linux also limits retransmissions.
+    """
+    values = {
+        "TCP_KEEPALIVE" if sys.platform == "darwin" else "TCP_KEEPIDLE": 1,
+        "TCP_KEEPINTVL": 1,
+        "TCP_KEEPCNT": seconds - 1,
+        "TCP_USER_TIMEOUT": seconds * 1000,
+    }
+    for name in values.keys() & vars(socket).keys():
+        sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), values[name])
 
 
 def send_joined(sock: socket.socket, parts: Sequence[bytes | bytearray | memoryview]) -> int:

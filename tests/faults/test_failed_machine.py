@@ -80,7 +80,7 @@ def test_two_brokers_go_on_without_zookeeper(suffer):
     assert (result.isolated, result.expired) == ([], [])
 
 
-@pytest.mark.parametrize("fault", ["short-cut", "long-cut", "flapping"])
+@pytest.mark.parametrize("fault", ["short-cut", "long-cut", "flapping", "three-cuts"])
 def test_a_cut_within_the_session_repeats_no_record(suffer, fault):
     result = suffer(fault)
     assert (result.isolated, result.expired, result.lost_at_s, result.repeated) == ([], [], [], 0)

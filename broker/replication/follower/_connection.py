@@ -5,9 +5,11 @@ Each system call hands the GIL to the broker's other threads, and a record with 
 
 from __future__ import annotations
 
+import socket
 from struct import Struct
 from typing import Any, Final
 
+from odradek._platform.sockets import limit_silence
 from odradek.network.client._peer_connection import PeerConnection
 from odradek.network.client.connection import Session
 from odradek.network.protocol.api import ApiKey
@@ -18,6 +20,8 @@ _SIZE: Final = Struct(">i").unpack_from
 _READ_AHEAD_BYTES: Final = 64 << 10
 _SLACK_MS: Final = 20
 """The socket's timeout is left as it is while it differs by no more than this from the time that is left."""
+_SILENCE_S: Final = 3
+"""TCP doubles its wait after each loss, so after a cut of this length a new connection is quicker than the old one."""
 
 
 class LeaderConnection(PeerConnection):
@@ -51,6 +55,10 @@ class LeaderConnection(PeerConnection):
             raise
         finally:
             self._end_use()
+
+    def _track(self, sock: socket.socket) -> None:
+        super()._track(sock)
+        limit_silence(sock, _SILENCE_S)
 
     def _renew(self, session: Session) -> None:
         self._timeout_ms = None

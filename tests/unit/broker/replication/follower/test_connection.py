@@ -1,6 +1,9 @@
 """A follower's connection reads responses however they arrive, and gives up as any other connection."""
 
+import ctypes
 import socket
+import struct
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -8,7 +11,8 @@ from odradek.broker.replication.follower._connection import LeaderConnection
 from odradek.network.client.connection import ConnectionFailed, RequestTimedOut
 from odradek.network.protocol.header import RequestHeader, encode_response
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
-from odradek.timer.clock import ManualClock
+from odradek.timer.clock import ManualClock, SystemClock
+from tests.support.platforms import linux_only
 
 
 class Leader:
@@ -79,3 +83,31 @@ def test_a_response_that_trickles_in_times_out(connect):
 def test_a_leader_that_closes_fails_the_call(connect, size):
     with pytest.raises(ConnectionFailed, match="closed by the peer"):
         connect(Leader(response(0, 50)[:size], 1 << 20)).call(FetchRequest(), 17)
+
+
+def cut_off(sock):
+    """The kernel drops every packet for this socket, and so acknowledges none."""
+    so_attach_filter, return_zero = 26, ctypes.create_string_buffer(struct.pack("HBBI", 0x06, 0, 0, 0))
+    sock.setsockopt(socket.SOL_SOCKET, so_attach_filter, struct.pack("HP", 1, ctypes.addressof(return_zero)))
+
+
+@linux_only("socket filters")
+def test_a_dead_connection_ends_long_before_the_request_timeout_and_a_paused_leader_keeps_its_own():
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
+
+        def begin_fetch():
+            connection = LeaderConnection(*listener.getsockname(), "follower", SystemClock(), 10_000, 600_000)
+            fetch, (leader, _) = pool.submit(connection.fetch, b"request", 12), listener.accept()
+            assert leader.recv(100).endswith(b"request")
+            return connection, fetch, leader
+
+        (patient, paused_fetch, paused), (connection, dead_fetch, dead) = begin_fetch(), begin_fetch()
+        try:
+            cut_off(dead)
+            with pytest.raises((ConnectionFailed, RequestTimedOut)):
+                dead_fetch.result(30)
+            paused.sendall(struct.pack(">i", 8) + b"response")
+            assert paused_fetch.result(30)[1] == b"response"
+        finally:
+            for each in (patient, connection, paused, dead):
+                each.close()
