@@ -56,11 +56,11 @@ class Guard(Protocol):
     def refusals(self, partition: Partition, run: Run) -> dict[Any, DiskFullError]:
         """By sender, for the batches that a full disk keeps out. The others are about to be appended."""
 
-    def shortage(self, partition: Partition, earlier_bytes: int) -> DiskFullError | None:
-        """Why a producer's batch would not fit after `earlier_bytes`, although no disk that it needs is full."""
+    def shortage(self, partition: Partition, earlier_bytes: int, size: int) -> DiskFullError | None:
+        """Why a producer's `size` bytes would not fit after `earlier_bytes`, although no needed disk is full."""
 
-    def has_room(self, partition: Partition, wake: Callable[[], None]) -> bool:
-        """Whether the shortage is over. If not, `wake` is called when it is worth asking again."""
+    def has_room(self, partition: Partition, size: int, wake: Callable[[], None]) -> bool:
+        """Whether `size` bytes fit now. If not, `wake` is called when it is worth asking again."""
 
 
 class _Write(NamedTuple):

@@ -21,7 +21,7 @@ class Claim(Enum):
     CATCH_UP = 0.75
     """A follower copies although its partition can commit without it."""
     REWRITE = 0.5
-    """Compaction or a repair writes segments that will replace others."""
+    """Compaction or a repair writes segments that will replace others, or a producer's write reaches the reserve."""
     COMMIT = 0.25
     """A follower copies records that cannot be committed without it."""
     OFFSETS = 0.2

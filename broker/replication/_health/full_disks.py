@@ -132,24 +132,26 @@ class FullDisks:
         others = _others(partition, log) - {partition.environment.broker_id}
         return not can_hand_over and _suffice(partition, log, others)
 
-    def shortage(self, partition: Partition, earlier_bytes: int) -> DiskFullError | None:
+    def shortage(self, partition: Partition, earlier_bytes: int, size: int) -> DiskFullError | None:
         """See `Guard`."""
         log = partition.leader_log()
         if log is None or log.topic_partition.topic in INTERNAL_TOPICS or self._refusal(partition, log):
             return None
-        fits = self._disks.reserves.space(log.parent_dir).allows(Claim.GROWTH, earlier_bytes)
+        # One write may reach into the reserve. Otherwise the directory would never become full, and never hand over.
+        space, total = self._disks.reserves.space(log.parent_dir), earlier_bytes + size
+        fits = space.allows(Claim.GROWTH, earlier_bytes) and space.allows(Claim.REWRITE, total)
         if not fits and not self._must_write_on(partition, log):
             return DiskFullError(partition.environment.broker_id, log.parent_dir)
-        overtaxed = self._backlog.overtaxed(earlier_bytes) if partition.remote_replicas else {}
+        overtaxed = self._backlog.overtaxed(total) if partition.remote_replicas else {}
         if overtaxed and not _suffice(partition, log, _others(partition, log).difference(overtaxed)):
             for broker in (each.broker_id for each in _live_followers(partition)):
                 if broker in overtaxed and broker in partition.isr_state.isr:
                     return DiskFullError(broker, overtaxed[broker], "too full for more records than it has yet to copy")
         return None
 
-    def has_room(self, partition: Partition, wake: Work) -> bool:
+    def has_room(self, partition: Partition, size: int, wake: Work) -> bool:
         """See `Guard`. A shortage ends for many reasons, and is rare, so it is polled."""
-        if self.shortage(partition, 0) is None:
+        if self.shortage(partition, 0, size) is None:
             return True
         with self._lock:
             is_first, self._waking[partition] = not self._waking, wake

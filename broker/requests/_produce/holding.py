@@ -66,14 +66,14 @@ class Gate:
         self._isolation = broker.isolation
         self._passed_bytes = 0
 
-    def _obstacle(self, partition: Partition, acks: int) -> Obstacle | None:
-        """All reasons to wait for one partition are here.
+    def _obstacle(self, partition: Partition, acks: int, size: int) -> Obstacle | None:
+        """All reasons to wait for one partition are here. `size` is that of the request's batches up to this one.
 
         A write with `acks=0` passes a drain: nobody could tell its producer to repeat it at the successor.
         """
-        if self._guard is not None and (shortage := self._guard.shortage(partition, self._passed_bytes)) is not None:
+        if (guard := self._guard) and (shortage := guard.shortage(partition, self._passed_bytes, size)) is not None:
             key = _ROOM, partition.topic_partition
-            return Obstacle(key, partial(self._guard.has_room, partition, partial(self._holds.wake, key)), shortage)
+            return Obstacle(key, partial(guard.has_room, partition, size, partial(self._holds.wake, key)), shortage)
         if (pause := self._pauses.get(partition)) is not None and (acks or not partition.is_leader):
             return None if pause.has_ended() else Obstacle(pause, pause.has_ended)
         return None
@@ -113,7 +113,7 @@ class Gate:
         for route, batch in (each for topic in produce.topics for each in topic.batches.items()):
             if route.partition is not None and not batch.traits & REFUSED:
                 size += len(batch.data)
-                if (obstacle := self._obstacle(route.partition, produce.acks)) is not None:
+                if (obstacle := self._obstacle(route.partition, produce.acks, size)) is not None:
                     found[route] = obstacle
         if not found:
             self._passed_bytes += size

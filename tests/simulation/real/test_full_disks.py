@@ -9,6 +9,7 @@ from odradek.broker.replication._availability import has_room
 from odradek.broker.replication._health.backlog import Backlog
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.follower.leader_endpoint import RemoteLeader
+from odradek.broker.requests._produce.holding import Gate
 from odradek.controller.zk._full_brokers import read_full_brokers
 from odradek.log._directory.reserves import Reserves
 from odradek.log.records.record import iter_records
@@ -127,17 +128,35 @@ def test_a_follower_that_reports_late_has_no_more_room_than_the_others_on_its_di
     site.leave(TIGHT, 3)
     site.leave(RESERVE * 11 // 10, 2)
     site.hold_back(2, 3)
-    assert site.write(RESERVE // 15).error_code == E.NONE
-    assert site.write().error_code == E.NOT_ENOUGH_REPLICAS
+    assert site.write(RESERVE // 30).error_code == E.NONE
+    assert site.write(RESERVE // 30).error_code == E.NOT_ENOUGH_REPLICAS
+
+
+def test_a_batch_that_the_followers_cannot_copy_is_refused_although_nothing_else_waits(site):
+    site.leave(RESERVE * 11 // 10, 2, 3)
+    visits = []
+    site.patch(Gate, "holds", lambda *arguments, holds=Gate.holds: visits.append(1) or holds(*arguments))
+    assert site.write(RESERVE).error_code == E.NOT_ENOUGH_REPLICAS
+    assert len(visits) == 2  # it has waited once, and has not been woken in vain
+    assert site.write(acks=-1).error_code == E.NONE
+    assert site.log(1).high_watermark == site.log(1).log_end_offset == 3
+
+
+def test_one_batch_may_reach_into_half_of_its_leaders_reserve_which_then_hands_over(site):
+    site.leave(RESERVE * 11 // 10, 1)
+    assert site.write(RESERVE * 7 // 10).error_code == E.NOT_ENOUGH_REPLICAS
+    assert site.write(RESERVE // 2).error_code == E.NONE
+    site.wait(lambda: site.state.leader != 1)
+    assert site.write(RESERVE * 7 // 10, acks=-1).error_code == E.NONE
 
 
 @pytest.mark.parametrize(("slow", "code"), [((3,), E.NONE), ((2, 3), E.NOT_ENOUGH_REPLICAS)])
 def test_a_backlog_does_not_make_each_append_visit_all_partitions(site, slow, code):
     site.leave(TIGHT, *slow)
     held, visits, measure = site.hold_back(*slow), [], Backlog._measure
-    site.write(RESERVE // 2)
+    site.write(RESERVE // 4)
     site.patch(Backlog, "_measure", lambda *arguments: visits.append(1) or measure(*arguments))
-    request = wire.produce_request(TP.topic, wire.batch([b"v"]), acks=1)
+    request = wire.produce_request(TP.topic, wire.batch([bytes(RESERVE // 10)]), acks=1)
     for broker in site.cluster.brokers.values():
         broker.server.context.holds.max_ms = 0
     responses = site.run(lambda client: [client.ask(1, request, 9) for _ in range(40)])
@@ -153,7 +172,7 @@ def test_writes_wait_whole_and_in_order_for_followers_that_have_yet_to_copy(site
     site.create_topic(topic_name="other", replicas=(1,), segment_bytes=1 << 20)
     site.leave(TIGHT, 2, 3)
     held, logs = site.hold_back(2, 3), [site.log(1), *site.cluster.brokers[1].server.log_manager.logs_by_topic("other")]
-    sizes = [RESERVE // 2, *range(1, 7)]
+    sizes = [RESERVE // 7, RESERVE // 7, *range(1, 6)]
 
     def send(client):
         connection = client.connection(1)
@@ -178,12 +197,12 @@ def test_a_write_is_refused_when_its_hold_has_expired_unless_it_is_stored(site):
     site.leave(TIGHT, 2, 3)
     site.hold_back(2, 3)
     producer = {"producer_id": 7, "producer_epoch": 0}
-    first = site.write(RESERVE // 2, base_sequence=0, **producer)
+    first = site.write(RESERVE // 5, base_sequence=0, **producer)
     began_ms = site.cluster.brokers[1].server.clock.monotonic_ms()
-    refused = site.write(base_sequence=1, **producer)
+    refused = site.write(RESERVE // 5, base_sequence=1, **producer)
     assert site.cluster.brokers[1].server.clock.monotonic_ms() - began_ms >= 1_000
     assert (refused.error_code, "yet to copy" in refused.error_message) == (E.NOT_ENOUGH_REPLICAS, True)
-    assert site.write(RESERVE // 2, base_sequence=0, **producer).base_offset == first.base_offset == 2
+    assert site.write(RESERVE // 5, base_sequence=0, **producer).base_offset == first.base_offset == 2
 
 
 def test_a_full_broker_is_known_as_such_in_a_new_session_and_only_while_it_is_full(site):
