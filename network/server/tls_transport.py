@@ -1,7 +1,7 @@
 """TLS on an accepted socket, without blocking.
 
-OpenSSL works on two buffers in memory; this moves bytes between them and the socket in as large pieces as there are:
-one `recv` may bring many records, and the records of a large answer leave by one `send`.
+OpenSSL works on two buffers in memory; this moves bytes between them and the socket. One `recv` may bring many
+records. A large answer is encrypted piece by piece, each when the socket has taken the one before.
 
 Bytes that were encrypted must go out before others are, yet the socket may take only some of them. Then the last byte
 of what was offered is not reported as taken, so that the caller comes again; it has been encrypted, and is left out
@@ -24,7 +24,10 @@ HANDSHAKE_BYTES: Final = 128 << 10
 _RECORD: Final = 16 << 10
 _RECEIVE: Final = 64 << 10
 _RECEIVE_MUCH: Final = 512 << 10
-_ENCRYPT: Final = 256 << 10
+_OFFER: Final = 256 << 10
+"""So many bytes are read or joined for one call. None of them is kept."""
+_ENCRYPT: Final = 32 << 10
+"""So many are encrypted for one `send`. A peer that does not read costs about twice this in memory."""
 _UNREAD: Final = 64 << 10
 
 PrincipalOf = Callable[[bytes], str]
@@ -181,14 +184,22 @@ class TlsTransport:
         if self._unsent:
             self._flush()
         at, self._owed = self._owed, 0
-        end = len(data)
+        size = len(data)
+        if not at and 0 < size <= _RECORD:
+            return self._write(session, data, size)
+        view, size = memoryview(data), min(size, _OFFER)
+        for start in range(at, size, _ENCRYPT):
+            end = min(size, start + _ENCRYPT)
+            if (taken := self._write(session, view[start:end], end)) < end:
+                return taken
+        return size
+
+    def _write(self, session: ssl.SSLObject, piece: bytes | bytearray | memoryview, end: int) -> int:
+        """Encrypt and send the piece of an offer that ends at `end`. Returns how much of the offer is taken."""
         try:
-            if not at and 0 < end <= _RECORD:
-                at = session.write(data)
-            if at < end:
-                view, end = memoryview(data), min(end, _ENCRYPT)
-                while at < end:
-                    at += session.write(view[at : min(end, at + _RECORD)])
+            at = session.write(piece)
+            while at < len(piece):
+                at += session.write(piece[at:])
         except ssl.SSLError as error:
             raise ConnectionError(f"TLS failed: {error.reason or error}") from None
         self._unsent = self._outgoing.read()
@@ -208,7 +219,7 @@ class TlsTransport:
         for part in parts:
             joined.append(part)
             size += len(part)
-            if size >= _ENCRYPT:
+            if size >= _OFFER:
                 break
         return self._send(b"".join(joined))
 
@@ -216,7 +227,7 @@ class TlsTransport:
         """The file's bytes have to be read to be encrypted; the caller has seen to it that they are cached."""
         sent = 0
         while sent < count:
-            data = os.pread(fd, min(count - sent, _ENCRYPT), position + sent)
+            data = os.pread(fd, min(count - sent, _OFFER), position + sent)
             if not data:
                 break
             try:

@@ -227,6 +227,19 @@ def test_a_slow_reader_gets_every_byte_once(pair: tuple[TlsTransport, ssl.SSLSoc
     assert received == data
 
 
+def test_little_is_encrypted_ahead_for_a_peer_that_does_not_read(pair: tuple[TlsTransport, ssl.SSLSocket]) -> None:
+    transport, client = pair
+    taken = received = 0
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            taken += transport.send(bytes(1 << 20))
+    client.settimeout(0.0)
+    with contextlib.suppress(ssl.SSLWantReadError):
+        while True:
+            received += len(client.recv(65_536))
+    assert 0 < taken - received <= 32 << 10
+
+
 def test_what_is_offered_byte_by_byte_comes_once(pair: tuple[TlsTransport, ssl.SSLSocket]) -> None:
     transport, client = pair
     received = bytearray()
