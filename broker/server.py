@@ -349,7 +349,7 @@ class BrokerServer:
 
     def _bind_sockets(self) -> None:
         context = self.context
-        self.scram_credentials = ScramCredentials()
+        self.scram_credentials = ScramCredentials(context.revocations.revoke)
         context.tokens = make_tokens(context, self.scheduler)
         self.listener_security = secure_listeners(context, self.scheduler, self.scram_credentials, self.dynamic_config)
         budget = self.descriptors = DescriptorBudget(self.descriptors.limit, self.config)  # now with dynamic configs
@@ -363,6 +363,7 @@ class BrokerServer:
             request_log=self.request_watch.current,
             budget=budget.for_connections(self.log_manager.env.bound, self.clock),
         )
+        context.revocations.listeners.append(self.socket_server.close_users_of)
 
     def _start_replicas(self) -> None:
         self.replica_manager = self.context.replica_manager

@@ -10,7 +10,7 @@ from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.listener_values import Levels, ListenerValues
 from odradek.broker.security.sasl.jaas_sources import JaasSources
 from odradek.broker.security.sasl.jwks import KeySet, fetch
-from odradek.broker.security.sasl.listeners import SaslListeners
+from odradek.broker.security.sasl.listeners import KEYS_URL, SaslListeners
 from odradek.broker.security.sasl.signed_tokens import SignedTokens, TokenRules
 from odradek.network.oauth.keys import shown
 from odradek.network.protocol.errors import ApiError
@@ -28,8 +28,6 @@ if TYPE_CHECKING:
     from odradek.network.server.connection_info import ConnectionInfo
     from odradek.timer.scheduler import Scheduler
 
-_URL = "sasl.oauthbearer.jwks.endpoint.url"
-
 
 def make_sasl(context: BrokerContext, scheduler: Scheduler, credentials: ScramCredentials) -> SaslListeners:
     """The listeners' authenticators of a broker. Its delegation tokens must be there already."""
@@ -44,9 +42,9 @@ def make_sasl(context: BrokerContext, scheduler: Scheduler, credentials: ScramCr
 
     def signed_tokens(listener: str, values: ListenerValues, keep_fresh: bool) -> SignedTokens:
         value = partial(values.of_mechanism, oauthbearer.NAME)
-        url = value(_URL)
+        url = value(KEYS_URL)
         if not url:
-            raise ConfigError(f"{_URL} is not set for listener {listener}; it is required to verify signed tokens")
+            raise ConfigError(f"{KEYS_URL} is not set for listener {listener}; it is required to verify signed tokens")
         rules = TokenRules(
             value("sasl.oauthbearer.expected.audience"),
             value("sasl.oauthbearer.expected.issuer"),
@@ -66,7 +64,8 @@ def make_sasl(context: BrokerContext, scheduler: Scheduler, credentials: ScramCr
         tokens = context.tokens
         return lambda token_id: None if tokens is None else tokens.login(mechanism, token_id)
 
-    return SaslListeners(config, context.clock, credentials, find_token, answer_versions, signed_tokens)
+    revoke = context.revocations.revoke
+    return SaslListeners(config, context.clock, credentials, find_token, answer_versions, signed_tokens, revoke)
 
 
 def _jwks_context(url: str, config: Levels, listener: str) -> CurrentContext | None:

@@ -31,6 +31,7 @@ def make_tokens(context: BrokerContext, scheduler: Scheduler) -> TokenManager | 
         new_salt,
         max_lifetime_ms=config.get_int("delegation.token.max.lifetime.ms"),
         default_period_ms=config.get_int("delegation.token.expiry.time.ms"),
+        revoke=context.revocations.revoke,
     )
 
     def remove_expired() -> None:

@@ -18,7 +18,9 @@ from odradek.broker.security.peers import PeerTls
 from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import chain
+from odradek.network.sasl import plain
 from odradek.network.sasl.login import login_wrapper
+from odradek.network.sasl.mechanism import Credential
 from odradek.network.tls.client import tls_wrapper
 
 if TYPE_CHECKING:
@@ -59,7 +61,7 @@ class Clients:
             raise Problem(HTTPStatus.UNAUTHORIZED, "login", "Log in to see the cluster.")
         return self._client(self._endpoint(), None)
 
-    def of_user(self, name: str, password: str) -> list[ClusterClient]:
+    def of_user(self, name: str, password: str) -> dict[Credential, ClusterClient]:
         """Clients that log in with a name and a password when they first connect, one for each mechanism that the
         listener has and that does with that, the better first. Raises `Problem` where there is no listener for that,
         or such a name cannot be."""
@@ -72,10 +74,11 @@ class Clients:
         tls: list[SocketWrapper] = []
         if endpoint.security_protocol in TLS_PROTOCOLS:
             tls.append(tls_wrapper(PeerTls(self._config, endpoint.listener_name).context))
-        found = []
+        found = {}
         for mechanism in mechanisms:
             make = client_mechanism(mechanism, {"username": name, "password": password}, self._clock)
-            found.append(self._client(endpoint, chain([*tls, login_wrapper(make, CLIENT_ID, self._clock)])))
+            credential = Credential(mechanism, endpoint.listener_name if mechanism == plain.NAME else name)
+            found[credential] = self._client(endpoint, chain([*tls, login_wrapper(make, CLIENT_ID, self._clock)]))
         return found
 
     def _client(self, endpoint: EndPoint, wrap: SocketWrapper | None) -> ClusterClient:

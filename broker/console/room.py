@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from odradek.broker.console.calls import Calls
     from odradek.broker.console.clients import Clients
     from odradek.network.client.cluster_client import ClusterClient
+    from odradek.network.sasl.mechanism import Credential
     from odradek.timer.chance import Chance
     from odradek.timer.clock import Clock
 
@@ -80,6 +81,7 @@ class Console:
         self._posts = posts
         self._static: StaticFiles | None = None
         self._sessions = Sessions(clock, chance, lambda client: calls.submit(client.close))
+        self.revoke = self._sessions.revoke
         self._failures = Failures(clock)
         self._shared: Session | None = None
         self._closers: list[Callable[[], None]] = []
@@ -140,6 +142,7 @@ class Console:
         try:
             return await self._calls.run(call)
         except AuthenticationFailed:
+            session.is_revoked = True
             text = "Your user name or password is no longer accepted: log in again."
             raise Problem(HTTPStatus.UNAUTHORIZED, "login", text) from None
         except (ConnectionFailed, OSError) as error:
@@ -201,29 +204,30 @@ class Console:
             raise Problem(HTTPStatus.TOO_MANY_REQUESTS, "failures", "Too many logins have failed: wait a minute.")
         question = Question.of_body(request.body)
         user, password = question.text("user"), question.text("password")
-        client = await self._logged_in(self._clients.of_user(user, password))
-        if client is None:
+        candidates = self._clients.of_user(user, password)
+        credential = await self._logged_in(candidates)
+        if credential is None:
             self._failures.note(request.peer)
             logger.info("a login to the console from %s has failed", request.peer)
             raise Problem(HTTPStatus.UNAUTHORIZED, "credentials", "Incorrect user name or password.")
         self._sessions.end(_session_id(request))
-        cookie = set_cookie(_cookie_name(request), self._sessions.open(user, client))
+        cookie = set_cookie(_cookie_name(request), self._sessions.open(user, candidates[credential], credential))
         return _json(HTTPStatus.OK, {"in": True}, {"set-cookie": cookie})
 
-    async def _logged_in(self, candidates: list[ClusterClient]) -> ClusterClient | None:
+    async def _logged_in(self, candidates: Mapping[Credential, ClusterClient]) -> Credential | None:
         """The first that is let in; the others are closed."""
-        found: ClusterClient | None = None
+        found: Credential | None = None
         try:
-            for client in candidates:
+            for credential, client in candidates.items():
                 with contextlib.suppress(AuthenticationFailed):
                     await self._calls.run(partial(client.metadata, []))
-                    found = client
-                    return client
+                    found = credential
+                    return credential
         except (ConnectionFailed, OSError, ApiError) as error:
             raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", str(error)) from None
         finally:
-            for client in candidates:
-                if client is not found:
+            for credential, client in candidates.items():
+                if credential != found:
                     self._calls.submit(client.close)
         return None
 

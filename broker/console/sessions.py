@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import threading
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from odradek.network.client.cluster_client import ClusterClient
+    from odradek.network.sasl.mechanism import Credential
     from odradek.timer.chance import Chance
     from odradek.timer.clock import Clock
 
@@ -34,11 +36,13 @@ class Session:
     used_ms: int
     internals: tuple[bool, int] | None = field(default=None)
     """Whether the user may see the broker's internals, and when that was asked."""
+    credential: Credential | None = None
+    is_revoked: bool = False
 
 
 class Sessions:
     """At most `MAX_SESSIONS`: the one that was not used for longest makes room. Used on one thread, that of the HTTP
-    server."""
+    server, except for `revoke`."""
 
     def __init__(self, clock: Clock, chance: Chance, close: Callable[[ClusterClient], None]) -> None:
         """`close` is told of the clients of sessions that end."""
@@ -46,17 +50,21 @@ class Sessions:
         self._chance = chance
         self._close = close
         self._sessions: OrderedDict[bytes, Session] = OrderedDict()
+        self._lock = threading.Lock()
+        """Held for changes of the table, which `revoke` reads."""
 
     def __len__(self) -> int:
         return len(self._sessions)
 
-    def open(self, user: str, client: ClusterClient) -> str:
+    def open(self, user: str, client: ClusterClient, credential: Credential | None = None) -> str:
         """A new session; returns its id, which is not kept itself."""
         self._expire()
         while len(self._sessions) >= MAX_SESSIONS:
-            self._close(self._sessions.popitem(last=False)[1].client)
+            self._remove(next(iter(self._sessions)))
         session_id, now = self.random_text(), self._clock.monotonic_ms()
-        self._sessions[_digest(session_id)] = Session(user, client, self.random_text(), now, now)
+        session = Session(user, client, self.random_text(), now, now, credential=credential)
+        with self._lock:
+            self._sessions[_digest(session_id)] = session
         return session_id
 
     def find(self, session_id: str) -> Session | None:
@@ -66,19 +74,25 @@ class Sessions:
         session = self._sessions.get(digest)
         if session is not None:
             session.used_ms = self._clock.monotonic_ms()
-            self._sessions.move_to_end(digest)
+            with self._lock:
+                self._sessions.move_to_end(digest)
         return session
 
     def end(self, session_id: str) -> None:
         """Log out."""
-        session = self._sessions.pop(_digest(session_id), None)
-        if session is not None:
-            self._close(session.client)
+        self._remove(_digest(session_id))
+
+    def revoke(self, credential: Credential) -> None:
+        """End the sessions that logged in with it. Called on any thread."""
+        with self._lock:
+            for session in self._sessions.values():
+                if session.credential == credential:
+                    session.is_revoked = True
 
     def close(self) -> None:
         """End all."""
-        while self._sessions:
-            self._close(self._sessions.popitem()[1].client)
+        for digest in list(self._sessions):
+            self._remove(digest)
 
     def random_text(self) -> str:
         """What nobody can foresee, of letters, digits, `-` and `_`."""
@@ -89,10 +103,16 @@ class Sessions:
         ended = [
             digest
             for digest, session in self._sessions.items()
-            if now - session.used_ms > IDLE_MS or now - session.made_ms > LIFE_MS
+            if session.is_revoked or now - session.used_ms > IDLE_MS or now - session.made_ms > LIFE_MS
         ]
         for digest in ended:
-            self._close(self._sessions.pop(digest).client)
+            self._remove(digest)
+
+    def _remove(self, digest: bytes) -> None:
+        with self._lock:
+            session = self._sessions.pop(digest, None)
+        if session is not None:
+            self._close(session.client)
 
 
 class Failures:

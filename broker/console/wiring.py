@@ -95,6 +95,7 @@ def make_console(parts: Parts) -> Console:
         facts,
         posts,
     )
+    context.revocations.listeners.append(console.revoke)
     if schemas is not None:
         console.on_close(schemas.close)
     if registry is not None:

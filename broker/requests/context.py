@@ -19,6 +19,7 @@ from odradek.broker.requests._holds.purgatory import Holds
 from odradek.broker.requests._read_ahead import ReadAhead
 from odradek.broker.requests._subsystems import Administration, Authorization, Coordinators, Shares, Storage
 from odradek.broker.requests.start_gate import StartGate
+from odradek.broker.security.revocations import Revocations
 from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.worker import Workers
@@ -98,6 +99,7 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         """None unless the supervisor of `odradek server --processes` runs this broker."""
         self.tiering: Tiering | None = None
         """None without `remote.log.storage.system.enable`."""
+        self.revocations = Revocations()
         self.features = Features()
         self.feature_listeners: list[Callable[[], None]] = []
         """Called after `features` was read again."""

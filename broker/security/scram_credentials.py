@@ -6,10 +6,11 @@ The value is `salt=...,stored_key=...,server_key=...,iterations=n`, in any order
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from odradek.broker.security.client_quotas import Configs
 from odradek.controller.zk import paths
+from odradek.network.sasl.mechanism import Credential
 from odradek.network.sasl.scram_credential import MECHANISMS, ScramCredential
 
 logger = logging.getLogger("broker.security.scram_credentials")
@@ -21,7 +22,8 @@ class ScramCredentials:
     Written by the listener's thread, read by the processors.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, revoke: Callable[[Credential], None] = lambda _: None) -> None:
+        self._revoke = revoke
         self._users: dict[str, dict[str, ScramCredential]] = {name: {} for name in MECHANISMS}
 
     def find(self, mechanism: str, user: str) -> ScramCredential | None:
@@ -39,10 +41,10 @@ class ScramCredentials:
             except ValueError as error:
                 logger.warning("ignoring the %s credential of user %r: %s", name, user, error)
                 credential = None
-            if credential is None:
-                users.pop(user, None)
-            else:
+            if credential is not None:
                 users[user] = credential
+            elif users.pop(user, None) is not None:
+                self._revoke(Credential(name, user))
 
 
 def read_credentials(zk: Configs, user: str) -> dict[int, int]:

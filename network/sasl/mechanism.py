@@ -6,7 +6,9 @@ No mechanism reads a socket, asks the time or logs. No text of an error holds a 
 from __future__ import annotations
 
 import hmac
-from typing import Protocol
+from typing import NamedTuple, Protocol
+
+TOKEN = "delegation token"
 
 
 class SaslAuthenticationError(Exception):
@@ -16,6 +18,14 @@ class SaslAuthenticationError(Exception):
 class SaslError(Exception):
     """The authentication failed; its text is for our own log. The peer is told no more than that it failed, because
     the reason could tell which users there are."""
+
+
+class Credential(NamedTuple):
+    """Names what a login rests on: a SCRAM mechanism and a user, `TOKEN` and a token's id, or PLAIN and a listener,
+    whose users are replaced only together."""
+
+    kind: str
+    name: str
 
 
 class ServerMechanism(Protocol):
@@ -28,6 +38,8 @@ class ServerMechanism(Protocol):
     """Until when the credential is valid, in milliseconds of the wall clock; None for one that does not expire."""
     token_authenticated: bool = False
     """Whether a delegation token was the credential."""
+    credential: Credential | None = None
+    """Set from when a credential that can be deleted is looked up."""
 
     def evaluate(self, response: bytes) -> bytes | None:
         """Take the client's message and return what it is answered, None for no message at all. Raises

@@ -13,7 +13,14 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError, ServerMechanism, same_secret
+from odradek.network.sasl.mechanism import (
+    TOKEN,
+    Credential,
+    SaslAuthenticationError,
+    SaslError,
+    ServerMechanism,
+    same_secret,
+)
 from odradek.network.sasl.scram_credential import (
     MIN_ITERATIONS,
     ScramCredential,
@@ -98,6 +105,7 @@ class ScramServer(ServerMechanism):
         else:
             credential = self._find(name)
             self.authorization_id = name
+        self.credential = Credential(TOKEN if self.token_authenticated else self._mechanism.name, name)
         if credential is None:
             raise SaslError("the user has no credential for this mechanism")
         if first["authzid"] is not None and unescape(first["authzid"]) != name:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
     from odradek.network.protocol.header import RequestHeader
+    from odradek.network.sasl.mechanism import Credential
     from odradek.network.server.connection_info import ConnectionInfo
     from odradek.network.server.transport import Transport
 
@@ -47,6 +48,10 @@ class Authenticator(Protocol):
     def admits(self, header: RequestHeader, now_ns: int) -> bool:
         """Whether a request may be served once complete. False for a re-authentication's handshake (the frame then
         goes to `receive`); raises `SessionExpired` when the session's lifetime has passed."""
+        ...
+
+    def uses(self, credential: Credential) -> bool:
+        """Whether the session rests on it, or a login that is under way."""
         ...
 
 

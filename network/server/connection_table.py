@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek.network.protocol.api import ApiKey
 from odradek.network.server._flow import CLOSING, DRAINING
 from odradek.network.server.connection_budget import CONTENDED_PROVISIONAL_MS, PROVISIONAL_MS, ConnectionBudget
 from odradek.network.server.connection_info import UNKNOWN_SOFTWARE
@@ -20,6 +21,7 @@ from odradek.network.server.deadlines import Deadlines
 from odradek.network.server.server_connection import ServerConnection
 
 if TYPE_CHECKING:
+    from odradek.network.sasl.mechanism import Credential
     from odradek.network.server._event_loop import EventLoop
     from odradek.network.server.connection_quotas import ConnectionQuotas
     from odradek.timer.clock import Clock
@@ -222,6 +224,17 @@ class ConnectionTable:
         for connection in list(self._connections):
             if connection.info.software_name != UNKNOWN_SOFTWARE:
                 self.close_in_order(connection, "closed: the supported API versions have changed", logging.DEBUG)
+
+    def close_users_of(self, credential: Credential) -> None:
+        """At once, so that a waiting fetch returns no further record. A user who deletes itself is still told so."""
+        for connection in list(self._connections):
+            if connection.authenticator is None or not connection.authenticator.uses(credential):
+                continue
+            if [each.header.api_key for each in connection.flow.owed] == [ApiKey.ALTER_USER_SCRAM_CREDENTIALS]:
+                connection.flow.pause(CLOSING)
+                self.stop_reading(connection)
+            else:
+                self.close(connection, "closed: its credential was deleted")
 
     def drain(self) -> None:
         """Read no more, except from followers, whose fetches let the waiting writes succeed."""

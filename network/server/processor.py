@@ -40,6 +40,7 @@ from odradek.network.server.wake_up import WakeUp
 from odradek.timer._spares import MAX_SPARES
 
 if TYPE_CHECKING:
+    from odradek.network.sasl.mechanism import Credential
     from odradek.network.server.connection_quotas import ConnectionQuotas
     from odradek.network.server.memory_pool import MemoryPool
     from odradek.network.server.request import Request
@@ -147,6 +148,10 @@ class Processor:
     def close_negotiated(self) -> None:
         """Close the connections of clients that have named their software."""
         self._do_soon(self._table.close_negotiated)
+
+    def close_users_of(self, credential: Credential) -> None:
+        """Close the connections that have logged in with it, or are doing so."""
+        self._do_soon(partial(self._table.close_users_of, credential))
 
     def close_unanswered(self, picks: Callable[[Request], bool]) -> None:
         """Close each connection at its first unanswered request that is picked, after the responses before it."""

@@ -24,6 +24,7 @@ from odradek.network.server.server_config import CONTROL_PLANE_QUEUE, ListenerCo
 
 if TYPE_CHECKING:
     from odradek.log._disk import Block
+    from odradek.network.sasl.mechanism import Credential
     from odradek.network.server.request import Request
     from odradek.timer.clock import Clock
     from odradek.timer.metrics import Metrics
@@ -217,6 +218,11 @@ class SocketServer:
         """Close the connections of clients that have named their software, so that they ask for versions again."""
         for processor in self.processors():
             processor.close_negotiated()
+
+    def close_users_of(self, credential: Credential) -> None:
+        """Close the connections that have logged in with it, or are doing so."""
+        for processor in self.processors():
+            processor.close_users_of(credential)
 
     def close_unanswered(self, picks: Callable[[Request], bool]) -> None:
         """See `Processor.close_unanswered`. `picks` runs on the event loops."""

@@ -26,8 +26,8 @@ from odradek.timer.clock import Clock
 
 logger = logging.getLogger("registry")
 
-SESSION_MS = 30_000
-"""How long a login and its permissions are remembered."""
+SESSION_MS = 1_000
+"""How long a login and its permissions are remembered, and so how long a deleted user is still served."""
 MAX_SESSIONS = 1024
 MAX_PENDING = 64
 """Logins and permission checks that wait for a broker."""
@@ -120,6 +120,8 @@ class Logins:
         self._executor = executor
         self._sessions: OrderedDict[bytes, tuple[int, asyncio.Task[Caller]]] = OrderedDict()
         """The end of each session, the oldest first. Concurrent requests share one login."""
+        self._accepted: OrderedDict[bytes, str] = OrderedDict()
+        """The mechanism of each last login. It is tried first, because the brokers delay and count every failure."""
         self._pending = 0
 
     async def caller(self, authorization: str) -> Caller:
@@ -130,7 +132,7 @@ class Logins:
         user, password = _credentials(authorization)
         key = hashlib.sha256(f"{user}:{password}".encode()).digest()
         if key not in sessions:
-            login = asyncio.create_task(self._log_in(user, password))
+            login = asyncio.create_task(self._log_in(key, user, password))
             login.add_done_callback(lambda done: self._finish(key, done))
             sessions[key] = now + SESSION_MS, login
         login = sessions[key][1]
@@ -157,14 +159,20 @@ class Logins:
         elif len(self._sessions) > MAX_SESSIONS:
             self._sessions.popitem(last=False)
 
-    async def _log_in(self, user: str, password: str) -> Caller:
-        for mechanism in self._mechanisms:
+    async def _log_in(self, key: bytes, user: str, password: str) -> Caller:
+        last = self._accepted.pop(key, None)
+        for mechanism in sorted(self._mechanisms, key=lambda each: each != last):
             credentials = mechanism, user, password
             try:
-                return _User(self, credentials, (await self.ask(credentials, []))[0])
+                operations, _ = await self.ask(credentials, [])
             except RestError as error:
                 if error.code is not Code.UNAUTHORIZED:
                     raise
+            else:
+                self._accepted[key] = mechanism
+                if len(self._accepted) > MAX_SESSIONS:
+                    self._accepted.popitem(last=False)
+                return _User(self, credentials, operations)
         logger.info("a login failed")  # without the name, which may be a misplaced password
         raise _unauthorized()
 

@@ -124,3 +124,13 @@ def test_the_session_of_a_token_that_is_late_but_within_the_clock_skew_is_over_a
 @pytest.mark.parametrize("case", BAD)
 def test_tokens_that_do_not(broker: Broker, case: str) -> None:
     assert tried(broker, BAD[case]) == '{"status":"invalid_token"}'
+
+
+@pytest.mark.parametrize("prefix", ["", f"listener.name.{LISTENER.lower()}.oauthbearer."])
+def test_keys_without_a_handler_mean_signed_tokens(zookeeper: str, tmp_path: Path, prefix: str) -> None:
+    """Kafka would accept the unsigned token instead."""
+    claims = {"sub": "admin", "iat": NOW, "exp": NOW + 86_400}
+    keys = {f"{prefix}sasl.oauthbearer.jwks.endpoint.url": jwks(tmp_path).as_uri()}
+    with running_sasl_cluster(["odradek"], tmp_path, f"{zookeeper}/only-keys-{len(prefix)}", **keys) as cluster:
+        assert tried(cluster.brokers[0], jwt.encode(claims, None, "none")) is not None
+        assert tried(cluster.brokers[0], signed(claims)) is None

@@ -18,10 +18,11 @@ class Brokers:
     """Accept `password` with the second mechanism, and count the successful logins."""
 
     def __init__(self):
-        self.password, self.count = "right", 0
+        self.password, self.count, self.refusals = "right", 0, 0
 
     def connect(self, mechanism, user, password):
         if (mechanism, password) != ("second", self.password):
+            self.refusals += 1
             raise AuthenticationFailed("refused")
         self.count += 1
         response = SimpleNamespace(topics=[], cluster_authorized_operations=0)
@@ -54,6 +55,13 @@ def test_a_login_is_shared_until_it_expires(world):
     assert (world.log_in("a:right"), world.brokers.count) == ([200], 1)
     world.clock.advance(1)
     assert world.log_in("a:right", "a:new") == [401, 200]
+
+
+def test_a_repeated_login_begins_with_the_mechanism_that_worked(world):
+    for _ in range(3):
+        assert world.log_in("a:right") == [200]
+        world.clock.advance(access.SESSION_MS)
+    assert (world.brokers.count, world.brokers.refusals) == (3, 1)
 
 
 def test_only_successful_logins_displace_the_oldest(world, monkeypatch):

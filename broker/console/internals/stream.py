@@ -20,6 +20,7 @@ from odradek.broker.http.messages import JSON, HttpRequest, HttpResponse
 if TYPE_CHECKING:
     from odradek.broker.console.internals.sampling import Sampler
     from odradek.broker.console.room import Console
+    from odradek.broker.console.sessions import Session
     from odradek.timer.clock import Clock
 
 EVENT_STREAM = "text/event-stream; charset=utf-8"
@@ -47,7 +48,7 @@ class Internals:
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
         """Raises `Problem` for who may not look, and when too many do."""
-        await self._check(request)
+        session = await self._check(request)
         if self._listeners >= MAX_LISTENERS:
             raise Problem(
                 HTTPStatus.SERVICE_UNAVAILABLE,
@@ -58,17 +59,17 @@ class Internals:
         if self._sampler is None:
             raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "starting", "The broker is still starting; try again soon.")
         headers = {**SAFE_HEADERS, "x-accel-buffering": "no"}
-        return HttpResponse(HTTPStatus.OK, EVENT_STREAM, self._events(self._sampler), headers)
+        return HttpResponse(HTTPStatus.OK, EVENT_STREAM, self._events(self._sampler, session), headers)
 
     async def allowed(self, request: HttpRequest) -> HttpResponse:
         """Answers `GET internals-allowed`: a browser does not tell a script why it has no stream."""
         await self._check(request)
         return HttpResponse(HTTPStatus.OK, JSON, b"{}", SAFE_HEADERS)
 
-    async def _check(self, request: HttpRequest) -> None:
+    async def _check(self, request: HttpRequest) -> Session:
         session = self._console.session_of(request)
         if session.user is None:
-            return
+            return session
         now = self._clock.monotonic_ms()
         if session.internals is None or now - session.internals[1] > RIGHTS_MS:
             answer = json.loads(await self._console.ask(session, may_look_inside, Question({})))
@@ -76,15 +77,16 @@ class Internals:
         if not session.internals[0]:
             text = "Viewing a broker's internals requires Describe on the cluster, because they name all topics."
             raise Problem(HTTPStatus.FORBIDDEN, "internals", text)
+        return session
 
-    async def _events(self, sampler: Sampler) -> AsyncIterator[bytes]:
+    async def _events(self, sampler: Sampler, session: Session) -> AsyncIterator[bytes]:
         self._listeners += 1
         if self._listeners == 1:
             sampler.look(True)
         try:
             yield _RETRY
             end = self._clock.monotonic_ms() + LIFE_MS
-            while self._clock.monotonic_ms() < end:
+            while self._clock.monotonic_ms() < end and not session.is_revoked:
                 yield b"data: %b\n\n" % await self._fresh(sampler)
                 await asyncio.sleep(PERIOD_S)
         finally:

@@ -19,7 +19,7 @@ from odradek.network.protocol.header import RequestHeader, decode_request_header
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from odradek.network.sasl import gssapi_exchange
-from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError, ServerMechanism
+from odradek.network.sasl.mechanism import Credential, SaslAuthenticationError, SaslError, ServerMechanism
 from odradek.network.server.authenticator import AuthenticationStep, SessionExpired
 from odradek.timer._never import is_never
 
@@ -92,6 +92,7 @@ class SaslAuthenticator:
         self._state = State.INITIAL
         self._mechanism_name = ""
         self._mechanism: ServerMechanism | None = None
+        self._credential: Credential | None = None
         self._expires_ns: int | None = None
         self._reauthentication_began_ns: int | None = None
 
@@ -132,6 +133,9 @@ class SaslAuthenticator:
         if now_ns > self._expires_ns:
             raise SessionExpired
         return True
+
+    def uses(self, credential: Credential) -> bool:
+        return credential in (self._credential, self._mechanism and self._mechanism.credential)
 
     # -- requests ------------------------------------------------------------------------------------------------
 
@@ -244,7 +248,7 @@ class SaslAuthenticator:
                 "Cannot change principals during re-authentication from "
                 f"{self.principal.replace(':', '.', 1)}: {principal.replace(':', '.', 1)}"
             )
-        self._mechanism = None
+        self._mechanism, self._credential = None, mechanism.credential
         self._info.token_authenticated = mechanism.token_authenticated
         self.principal = principal
         self.complete = True

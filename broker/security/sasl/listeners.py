@@ -36,7 +36,7 @@ from odradek.network.sasl import gssapi_exchange, oauthbearer, plain
 from odradek.network.sasl.gssapi_exchange import GssapiServer
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.kerberos import SERVICE_NAME, KerberosLogin, default_realm, service_name
-from odradek.network.sasl.mechanism import ServerMechanism
+from odradek.network.sasl.mechanism import Credential, ServerMechanism
 from odradek.network.sasl.nonces import new_nonce
 from odradek.network.sasl.oauthbearer import OAuthBearerServer, OAuthToken, any_extensions
 from odradek.network.sasl.plain import JaasPasswords, PlainServer
@@ -54,6 +54,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("broker.security.sasl.listeners")
 
 HANDLER = "sasl.server.callback.handler.class"
+KEYS_URL = "sasl.oauthbearer.jwks.endpoint.url"
 _UNSECURED_HANDLER = (
     "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
 )
@@ -81,6 +82,7 @@ class SaslListeners:
         find_token: Callable[[str], FindToken],
         answer_versions: AnswerVersions,
         signed_tokens: MakeSignedTokens,
+        revoke: Callable[[Credential], None] = lambda _: None,
     ) -> None:
         """`find_token` is asked for what finds tokens of a mechanism, `signed_tokens` for what validates those of a
         listener."""
@@ -90,6 +92,7 @@ class SaslListeners:
         self._find_token = find_token
         self._answer_versions = answer_versions
         self._signed_tokens = signed_tokens
+        self._revoke = revoke
         self._jaas = JaasSources(config)
         self._is_trial = False
         self._signed: dict[str, SignedTokens] = {}
@@ -106,7 +109,8 @@ class SaslListeners:
         trial.settings(listener)
 
     def forget(self, listener: str) -> None:
-        """The listener is served no more."""
+        """The listener is served no more, and its PLAIN users are gone."""
+        self._revoke(Credential(plain.NAME, listener))
         signed = self._signed.pop(listener, None)
         if signed is not None:
             signed.stop()
@@ -176,8 +180,9 @@ class SaslListeners:
         return lambda: ScramServer(scram, lambda user: find(mechanism, user), find_token, new_nonce)
 
     def _oauthbearer(self, listener: str, options: Mapping[str, str], handler: str | None) -> Make:
-        if handler in _SIGNED_HANDLERS:
-            signed = self._signed_tokens(listener, ListenerValues(self._config, listener), not self._is_trial)
+        values = ListenerValues(self._config, listener)
+        if handler in _SIGNED_HANDLERS or (handler is None and values.of_mechanism(oauthbearer.NAME, KEYS_URL)):
+            signed = self._signed_tokens(listener, values, not self._is_trial)
             if not self._is_trial:
                 self._signed[listener] = signed
             return lambda: OAuthBearerServer(signed.validate)

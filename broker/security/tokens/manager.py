@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 from odradek.broker.security.tokens.token import Principal, Token, decode, encode, hmac_of, password_of
 from odradek.log.config import MAX_INT64
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.sasl.mechanism import same_secret
+from odradek.network.sasl.mechanism import TOKEN, Credential, same_secret
 from odradek.network.sasl.scram import TokenCredential
 from odradek.network.sasl.scram_credential import (
     MECHANISMS,
@@ -70,7 +70,10 @@ class TokenManager:
         *,
         max_lifetime_ms: int,
         default_period_ms: int,
+        revoke: Callable[[Credential], None] = lambda _: None,
     ) -> None:
+        """`revoke` is told of a token that is gone, or that ends earlier than its sessions were promised."""
+        self._revoke = revoke
         self._zk = zk
         self._secret = secret.encode()
         self._clock = clock
@@ -124,7 +127,7 @@ class TokenManager:
         with self._changing:
             token_id = self._of(caller, mac).token.token_id
             self._zk.delete_token(token_id)
-            self._known.pop(token_id, None)
+            self._forget(token_id)
         return self._clock.wall_ms()
 
     def tokens(self, admits: Callable[[Token], bool]) -> list[tuple[Token, bytes]]:
@@ -150,7 +153,7 @@ class TokenManager:
                     continue
                 if not token.has_expired(now) or not self._zk.delete_token(token.token_id, version):
                     continue
-                self._known.pop(token.token_id, None)
+                self._forget(token.token_id)
             logger.info("delegation token %s of %s has expired", token.token_id, token.owner)
 
     # -- changes, under the lock ---------------------------------------------------------------------------------
@@ -177,7 +180,7 @@ class TokenManager:
         """The token as it is in ZooKeeper, with its version, and known so from now on; None if it is gone."""
         found = self._zk.token(token_id)
         if found is None:
-            self._known.pop(token_id, None)
+            self._forget(token_id)
             return None
         token = decode(found[0])
         self._remember(token)
@@ -204,7 +207,13 @@ class TokenManager:
                 credentials[mechanism.name] = credential_of(mechanism, salt, salted, MIN_ITERATIONS)
             known = _Known(token, mac, credentials)
         self._known[token.token_id] = known
+        if before is not None and token.expires_ms < before.token.expires_ms:
+            self._revoke(Credential(TOKEN, token.token_id))
         return known
+
+    def _forget(self, token_id: str) -> None:
+        if self._known.pop(token_id, None) is not None:
+            self._revoke(Credential(TOKEN, token_id))
 
 
 def shown_to(

@@ -109,6 +109,9 @@ class SimServer:
     def close_negotiated(self) -> None:
         self._processor.close_negotiated()
 
+    def close_users_of(self, credential: Any) -> None:
+        self._processor.close_users_of(credential)
+
     def close_unanswered(self, picks: Callable[[Request], bool]) -> None:
         self._processor.close_unanswered(picks)
 
