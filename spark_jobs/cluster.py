@@ -160,10 +160,14 @@ class ClusterMetadata:
     def offsets(self, wanted: Mapping[Partition, int]) -> dict[Partition, int]:
         """Offsets for -2 (earliest) and -1 (latest; the last stable offset when reading committed)."""
         assert all(mark in (EARLIEST, LATEST) for mark in wanted.values())
-        return self._list_offsets(wanted)
+        return self._list_offsets(wanted, committed=self._options.read_committed)
+
+    def log_ends(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
+        """High watermarks, whatever the isolation level."""
+        return self._list_offsets(dict.fromkeys(partitions, LATEST))
 
     def offsets_by_timestamp(self, wanted: Mapping[Partition, int]) -> dict[Partition, int | None]:
-        """First offset at or after a timestamp (ms), None when there is none."""
+        """First offset at or after a timestamp (ms), also behind an open transaction; None when there is none."""
         return {partition: None if offset < 0 else offset for partition, offset in self._list_offsets(wanted).items()}
 
     def epoch_end(self, partition: Partition, epoch: int) -> tuple[int, int]:
@@ -204,14 +208,14 @@ class ClusterMetadata:
         self._for_group = open_client(self._options, COMMIT_TIMEOUT_MS)
         return GroupCommits(self._for_group, group, self._clock)
 
-    def _list_offsets(self, wanted: Mapping[Partition, int]) -> dict[Partition, int]:
+    def _list_offsets(self, wanted: Mapping[Partition, int], *, committed: bool = False) -> dict[Partition, int]:
         """Raises ApiError or OSError, the last one."""
         options = self._options
         found, failures = find_offsets(
             self.client,
             self._clock,
             {TopicPartition(*partition): mark for partition, mark in wanted.items()},
-            int(options.read_committed),
+            int(committed),
             should_retry=self._should_retry,
             topics=self.client.known_topics(),
             # A new connection and the request may each take the request timeout.

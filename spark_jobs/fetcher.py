@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import chain
 from typing import Protocol
 
 from odradek.client._fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
+from odradek.client._open_transactions import LASTING_MS
 from odradek.client._routing import is_retriable
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.spark_jobs._offsets.planning import Range
-from odradek.spark_jobs._settings.options import EARLIEST, LATEST, ReadOptions
+from odradek.spark_jobs._reading.open_transactions import warn_of
+from odradek.spark_jobs._settings.options import EARLIEST, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.timer.clock import Clock, pause
 
@@ -65,6 +68,7 @@ class PartitionFetcher:
         self._topic_ids = {} if topic_id is None else {range_.topic: topic_id}
         self._partition = TopicPartition(range_.topic, range_.partition)
         self._stalled_since_ms: int | None = None
+        self._warning_due_ms: float | None = None
 
     def __iter__(self) -> Iterator[RecordSet]:
         options, partition, offset, end = self._options, self._partition, self._range.start, self._range.end
@@ -96,13 +100,16 @@ class PartitionFetcher:
         records = data.records if isinstance(data.records, memoryview) else memoryview(b"")
         following = self._next_offset(records)
         if following is not None:
-            self._stalled_since_ms = None
+            self._stalled_since_ms = self._warning_due_ms = None
             aborted = [(each.first_offset, each.producer_id) for each in data.aborted_transactions or ()]
             return following, RecordSet(offset, records, aborted)
+        if self._options.read_committed and 0 <= data.last_stable_offset <= offset < data.high_watermark:
+            self._await_transaction(data.last_stable_offset)
+            return offset, None
         if not self._has_stalled():
             return offset, None
         # The response may be that of a replica that lags, so the leader has to confirm the end.
-        if data.high_watermark <= offset and self._offset(LATEST) <= offset:
+        if data.high_watermark <= offset and self._log_end() <= offset:
             self._truncated(data.high_watermark)
             return None, None
         raise self._timeout(f"it returns no records from offset {offset}; its high watermark is {data.high_watermark}")
@@ -118,7 +125,8 @@ class PartitionFetcher:
 
     def _out_of_range(self, offset: int) -> int:
         """The offset at which to continue."""
-        begin, end = min(self._offset(EARLIEST), self._range.end), self._offset(LATEST)
+        first = self._cluster.offsets({self._partition: EARLIEST})[self._partition]
+        begin, end = min(first, self._range.end), self._log_end()
         if offset < begin:
             self._on_data_loss(f"offsets {offset} to {begin - 1} of {self._partition} are no longer available")
             return begin
@@ -130,8 +138,17 @@ class PartitionFetcher:
         pause(self._clock, self._options.client.retry_backoff_ms)
         return offset
 
-    def _offset(self, mark: int) -> int:
-        return self._cluster.offsets({self._partition: mark})[self._partition]
+    def _log_end(self) -> int:
+        return self._cluster.log_ends([self._partition])[self._partition]
+
+    def _await_transaction(self, first_offset: int) -> None:
+        """A run with `read_uncommitted` has planned the range. No timeout applies, as the transaction has its own."""
+        now, self._stalled_since_ms = self._clock.monotonic_ms(), None
+        if self._warning_due_ms is None:
+            self._warning_due_ms = now + LASTING_MS
+        elif now >= self._warning_due_ms:
+            warn_of({self._partition: first_offset})
+            self._warning_due_ms = math.inf
 
     def _truncated(self, end: int) -> None:
         self._on_data_loss(

@@ -16,7 +16,14 @@ from odradek.spark_jobs._garbage import freeze_imports
 from odradek.spark_jobs._reading.pushdown import FilteredReader
 from odradek.spark_jobs._reading.row_filter import RowFilter
 from odradek.spark_jobs._reading.tasks import check_columns, spark_schema
-from odradek.spark_jobs._settings.options import Subscription, flag, positive, read_columns, subscription
+from odradek.spark_jobs._settings.options import (
+    Subscription,
+    flag,
+    positive,
+    read_columns,
+    reads_committed,
+    subscription,
+)
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, InputPartition
 from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read
 
@@ -49,17 +56,12 @@ class SegmentOptions:
         paths = tuple(part.strip() for part in given.get("path", "").split(",") if part.strip())
         if not paths:
             raise OptionError("the path is missing; use load('/path/to/log/directory')")
-        isolation = given.get("kafka.isolation.level", "read_uncommitted")
-        if isolation not in ("read_committed", "read_uncommitted"):
-            raise OptionError(
-                f"kafka.isolation.level is {isolation!r}; expected 'read_committed' or 'read_uncommitted'"
-            )
         selected = any(name in given for name in ("subscribe", "subscribepattern", "assign"))
         return cls(
             paths=paths,
             selection=subscription(given) if selected else None,
             columns=read_columns(given, flag(given, "includeHeaders", False)),
-            read_committed=isolation == "read_committed",
+            read_committed=reads_committed(given),
             verify=flag(given, "verifyChecksums", True),
             piece_bytes=positive(given, "pieceBytes") or PIECE_BYTES,
             single_query=flag(given, "odradek.single.query", False),

@@ -7,13 +7,11 @@ import json
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
 from typing import Any
 
 import click
 
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.isolation import committed_by_default
 from odradek.spark_jobs._driver.session import Files, is_connect, say
 from odradek.spark_jobs._pyspark.jvm_log import mute
 from odradek.spark_jobs._settings.options import LATEST, Partition, ReadOptions
@@ -38,7 +36,7 @@ def with_defaults(options: Mapping[str, str]) -> dict[str, str]:
     given = {name.lower() for name in options}
     return {
         **{name: value for name, value in DEFAULTS.items() if name.lower() not in given},
-        **committed_by_default(options),
+        **options,
     }
 
 
@@ -129,15 +127,15 @@ def _run_query(
 def await_open_transactions(options: ReadOptions, position: Mapping[Partition, int]) -> None:
     """Wait while the checkpoint is past the last stable offset, where a read_uncommitted run can leave it.
 
-    The source would take the lower end offset for data loss.
+    The source waits too, but a run that ends when it has caught up would end at once.
     """
     if not options.read_committed or not position:
         return
     clock = SystemClock()
     deadline = clock.monotonic_ms() + OPEN_TRANSACTION_WAIT_MS
-    with ClusterMetadata(options) as stable, ClusterMetadata(replace(options, read_committed=False)) as written:
+    with ClusterMetadata(options) as stable:
         existing = [each for each in stable.partitions(options, tolerate_missing=True) if each in position]
-        ends = written.offsets(dict.fromkeys(existing, LATEST))
+        ends = stable.log_ends(existing)
         waiting = [each for each in existing if position[each] <= ends[each]]
         is_reported = False
         while True:

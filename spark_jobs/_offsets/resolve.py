@@ -28,6 +28,9 @@ class TopicMetadata(Protocol):
     def offsets(self, wanted: Mapping[Partition, int]) -> dict[Partition, int]:
         """ListOffsets for -2 (earliest) or -1 (latest) by partition."""
 
+    def log_ends(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
+        """High watermarks, whatever the isolation level."""
+
     def offsets_by_timestamp(self, wanted: Mapping[Partition, int]) -> dict[Partition, int | None]:
         """First offset whose timestamp is at or after the given one, None when there is none."""
 
@@ -87,18 +90,19 @@ def resolve(
 ) -> dict[Partition, int]:
     """Concrete offsets of a starting or ending option for exactly these partitions. With `subset` it may name more.
 
+    Only a start at `latest` depends on the isolation level; any other result may lie inside an open transaction.
     Raises OptionError when an option by partition does not name exactly them, or when no record is at or after a
     starting timestamp and the strategy is ``error``, or when a group has no offset and nothing stands in for it.
     """
     if limit is Edge.GROUP:
         return _of_group(metadata, partitions, group_reset)
+    look_up = metadata.log_ends if ending else metadata.offsets  # an ending option is never `earliest`
     if isinstance(limit, Edge):
-        mark = EARLIEST if limit is Edge.EARLIEST else LATEST
-        return metadata.offsets(dict.fromkeys(partitions, mark))
+        return look_up(dict.fromkeys(partitions, EARLIEST if limit is Edge.EARLIEST else LATEST))
     if isinstance(limit, ByOffset):
         offsets = _values_for(partitions, limit.offsets, "Offsets", ending, subset)
         marks = {p: offset for p, offset in offsets.items() if offset in (EARLIEST, LATEST)}
-        return {**offsets, **(metadata.offsets(marks) if marks else {})}
+        return {**offsets, **(look_up(marks) if marks else {})}
     if limit.everywhere is not None:
         wanted = dict.fromkeys(partitions, limit.everywhere)
     else:
@@ -130,7 +134,7 @@ def _by_timestamp(
             f"no offset matches the timestamp {wanted[missing[0]]} of {topic}-{partition}; set "
             "startingOffsetsByTimestampStrategy to 'latest' to start such partitions at their end"
         )
-    ends = latest(metadata, missing) if missing else {}
+    ends = metadata.log_ends(missing) if missing else {}
     return {partition: ends[partition] if offset is None else offset for partition, offset in found.items()}
 
 

@@ -242,12 +242,13 @@ SOURCE = [
         "Socket receive buffer size for fetches, in bytes. With -1, the operating system chooses the size.",
         connector="65536",
     ),
-    same(
+    differs(
         "kafka.isolation.level",
         "RS",
-        "read_uncommitted",
-        "Selects which transactional records are read: `read_committed` omits those of aborted and open "
-        "transactions, and `read_uncommitted` reads all.",
+        "read_committed",
+        "Selects which transactional records are read: `read_committed` omits aborted transactions and stops at the "
+        "first open one, and `read_uncommitted` reads all.",
+        connector="read_uncommitted",
     ),
     same(
         "kafka.client.rack",

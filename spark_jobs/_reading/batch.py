@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.spark_jobs._offsets.planning import Range, open_ended
+from odradek.spark_jobs._offsets.planning import NO_END, Offsets, Range, open_ended
 from odradek.spark_jobs._offsets.resolve import TopicMetadata, latest, resolve
+from odradek.spark_jobs._reading.open_transactions import warn_of
 from odradek.spark_jobs._reading.packing import packed, unpacked
 from odradek.spark_jobs._reading.pushdown import FilteredReader
 from odradek.spark_jobs._reading.row_filter import RowFilter
@@ -32,6 +34,8 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("spark_jobs.batch")
 
+OnStop = Callable[[Offsets], None]
+
 
 class BatchTask(InputPartition):
     """Reads the query's offsets within `share`, then every partition outside `planned`, if that is given."""
@@ -47,6 +51,8 @@ class OdradekReader(FilteredReader):
 
     def __init__(self, options: Mapping[str, str]) -> None:
         self._options = ReadOptions.parse(options, streaming=False)
+        self._told: Offsets = {}
+        """The open transactions that the driver has warned of. A task warns of those that began later."""
         if self._options.single_query:
             self._enable_pushdown()
 
@@ -54,12 +60,16 @@ class OdradekReader(FilteredReader):
         options = self._options
         Contact(options.bootstrap_servers).start_query()
         with _metadata(options) as metadata:
-            ranges = self._bounds.narrow(plan_batch(metadata, options), metadata)
+            ranges = self._bounds.narrow(plan_batch(metadata, options, on_stop=self._warn), metadata)
             parts = divided(metadata, options, ranges)
         shares = open_ended(parts)
         planned = frozenset((share.topic, share.partition) for share in shares)
         each = [BatchTask(shares[0] if shares else None, planned), *map(BatchTask, shares[1:])]
         return packed(each, [part.size for part in parts] or [0], options)
+
+    def _warn(self, stops: Offsets) -> None:
+        warn_of({each: at for each, at in stops.items() - self._told.items() if self._bounds.wants(*each)})
+        self._told = {**self._told, **stops}
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         for _, batches in self.read_by_range(partition):
@@ -72,7 +82,9 @@ class OdradekReader(FilteredReader):
         filters = self._bounds.filters
         Contact(self._options.bootstrap_servers).set()  # the driver has planned this task
         with worker_task(), _metadata(self._options) as metadata:
-            for ranges in (each for part in parts for each in ranges_of_task(metadata, self._options, part)):
+            for ranges in (
+                each for part in parts for each in ranges_of_task(metadata, self._options, part, self._warn)
+            ):
                 ids = metadata.topic_ids({each.topic for each in ranges})
                 for each in self._bounds.narrow(ranges, metadata):
                     task = RangePartition(each, metadata.leader(each.topic, each.partition), ids.get(each.topic))
@@ -88,22 +100,33 @@ def _metadata(options: ReadOptions) -> contextlib.AbstractContextManager[Cluster
     return contextlib.closing(WithoutBrokers(options))
 
 
-def ranges_of_task(metadata: TopicMetadata, options: ReadOptions, task: BatchTask) -> Iterator[list[Range]]:
+def ranges_of_task(
+    metadata: TopicMetadata, options: ReadOptions, task: BatchTask, on_stop: OnStop | None = None
+) -> Iterator[list[Range]]:
     """What a task reads now: its own share, then the unplanned partitions. Raises as `plan_batch` does."""
     share = task.share
     # A deleted topic is no longer part of a pattern; where it is named, the first task fails below.
     if share is not None and not metadata.missing([(share.topic, share.partition)], {}):
-        (whole,) = plan_batch(metadata, options, [(share.topic, share.partition)])
+        is_last = share.end == NO_END
+        (whole,) = plan_batch(metadata, options, [(share.topic, share.partition)], on_stop if is_last else None)
         yield [Range(share.topic, share.partition, max(share.start, whole.start), min(share.end, whole.end))]
     if task.planned is not None:
-        yield [each for each in plan_batch(metadata, options) if (each.topic, each.partition) not in task.planned]
+        ranges = plan_batch(metadata, options, on_stop=on_stop and partial(_of_others, task.planned, on_stop))
+        yield [each for each in ranges if (each.topic, each.partition) not in task.planned]
 
 
-def plan_batch(metadata: TopicMetadata, options: ReadOptions, only: list[Partition] | None = None) -> list[Range]:
+def _of_others(planned: frozenset[Partition], on_stop: OnStop, stops: Offsets) -> None:
+    on_stop({partition: offset for partition, offset in stops.items() if partition not in planned})
+
+
+def plan_batch(
+    metadata: TopicMetadata, options: ReadOptions, only: list[Partition] | None = None, on_stop: OnStop | None = None
+) -> list[Range]:
     """Ranges of a batch query over all its partitions, or `only` some of them.
 
     Raises OptionError for a start beyond the end, and DataLossError for an end that is not there yet, unless
-    failOnDataLoss is false: then the query ends where the partition does.
+    failOnDataLoss is false: then the query ends where the partition does. With `read_committed`, a range ends at the
+    first open transaction, and `on_stop` gets the offsets of those that have shortened one.
     """
     subset = only is not None
     partitions = metadata.partitions(options) if only is None else only
@@ -125,10 +148,17 @@ def plan_batch(metadata: TopicMetadata, options: ReadOptions, only: list[Partiti
             )
     if isinstance(options.ending, ByOffset):
         report = data_loss_reporter(options, logger.warning)
-        for place, there in latest(metadata, partitions).items():
+        for place, there in metadata.log_ends(partitions).items():
             if ends[place] > there:
                 report(f"{place[0]}-{place[1]} ends at {there}, before the requested ending offset {ends[place]}")
                 ends[place] = there
+    if options.read_committed:  # asked after the ends, so a lower offset is not just an older one
+        stops = {
+            place: at for place, at in latest(metadata, partitions).items() if max(at, starts[place]) < ends[place]
+        }
+        ends |= {place: max(at, starts[place]) for place, at in stops.items()}
+        if stops and on_stop is not None:
+            on_stop(stops)
     return [
         Range(topic, partition, starts[topic, partition], ends[topic, partition]) for topic, partition in partitions
     ]

@@ -6,6 +6,7 @@ wants are skipped. Nothing is written and no lock is taken: a directory that a b
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 from collections.abc import Iterable, Iterator
@@ -21,11 +22,13 @@ from odradek.log.files.checkpoint import LOG_START_OFFSET_CHECKPOINT, OffsetChec
 from odradek.log.files.handles import file_names
 from odradek.log.files.names import DirectoryKind, offset_file, parse_dir_name, segment_bases
 from odradek.log.files.txn_index import TransactionIndex
+from odradek.log.producers.producer_snapshot import SNAPSHOT_SUFFIX, read_snapshot
 from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
+from odradek.spark_jobs._reading.open_transactions import warn_of
 from odradek.spark_jobs._reading.pushdown import Bounds
 from odradek.spark_jobs.decode import walk
-from odradek.spark_jobs.decode.decoder import CorruptBatchError, Decoder
+from odradek.spark_jobs.decode.decoder import CONTROL, TRANSACTIONAL, CorruptBatchError, Decoder, is_abort
 from odradek.spark_jobs.locations import local_path
 from odradek.spark_jobs.worker import task
 
@@ -33,6 +36,10 @@ logger = logging.getLogger("spark_jobs.segment_files")
 
 READ_BYTES = 16 * 1024 * 1024
 MAX_OFFSET = 2**63 - 1
+_TRANSACTION_COLUMNS = [walk.POSITION, walk.BASE_OFFSET, walk.ATTRIBUTES, walk.PRODUCER_ID]
+
+Aborted = tuple[int, int, int]
+"""A transaction's producer id, first offset and last offset."""
 
 
 class SegmentsError(ValueError):
@@ -148,7 +155,12 @@ def plan_partition(directory: Path, bounds: Bounds, piece_bytes: int, *, read_co
     first = max(bounds.offset[0], log_start_offset(directory))
     end = min(bounds.offset[1], MAX_OFFSET - 1) + 1
     segments = segments_of(directory)
-    aborted = _aborted(segments) if read_committed else []
+    aborted: list[Aborted] = []
+    if read_committed:
+        open_at, aborted = _transactions(segments)
+        if open_at < end:
+            warn_of({tp: open_at})
+            end = open_at
     pieces: list[Piece] = []
     for segment in segments:
         if segment.base_offset >= end or (segment.next_base is not None and segment.next_base <= first):
@@ -159,9 +171,7 @@ def plan_partition(directory: Path, bounds: Bounds, piece_bytes: int, *, read_co
     return pieces
 
 
-def _cut(
-    segment: Segment, first: int, end: int, piece_bytes: int, aborted: list[tuple[int, int, int]]
-) -> Iterator[Piece]:
+def _cut(segment: Segment, first: int, end: int, piece_bytes: int, aborted: list[Aborted]) -> Iterator[Piece]:
     """At positions of the offset index, about ``piece_bytes`` apart; a last segment that may grow stays whole."""
     offsets, positions = _offset_index(segment)
     start = 0
@@ -222,8 +232,39 @@ def _newest(segment: Segment) -> int:
     return newest if newest > 0 else MAX_OFFSET
 
 
-def _aborted(segments: list[Segment]) -> list[tuple[int, int, int]]:
-    """(producer id, first offset, last offset) of all aborted transactions of a partition."""
+def _transactions(segments: list[Segment]) -> tuple[int, list[Aborted]]:
+    """The first offset of the oldest open transaction, or MAX_OFFSET, and the aborted ones.
+
+    As in a broker's recovery, the batches after the newest producer snapshot are replayed.
+    """
+    start, open_since = _snapshot(segments)
+    aborted = _indexed_aborts(segments)
+    for segment in segments[start:]:
+        try:
+            for _, data, table in _chunks(segment, 0, segment.size):
+                rows = table[(table[:, walk.ATTRIBUTES] & TRANSACTIONAL > 0) & (table[:, walk.COUNT] > 0)]
+                for at, offset, attributes, producer in rows[:, _TRANSACTION_COLUMNS].tolist():
+                    if not attributes & CONTROL:
+                        open_since.setdefault(producer, offset)
+                    elif (first := open_since.pop(producer, None)) is not None and is_abort(data, at):
+                        aborted.append((producer, first, offset))
+        except (CorruptBatchError, LogError) as error:
+            if open_since:  # otherwise only a task that reads the damaged part fails
+                raise CorruptBatchError(f"{error}; the outcome of a transaction in {segment.path} is unknown") from None
+    return min(open_since.values(), default=MAX_OFFSET), sorted(set(aborted))
+
+
+def _snapshot(segments: list[Segment]) -> tuple[int, dict[int, int]]:
+    """The last segment at whose start the open transactions are known, and their first offsets by producer id."""
+    for index, segment in reversed(list(enumerate(segments))):
+        with contextlib.suppress(OSError, LogError):
+            entries = read_snapshot(offset_file(segment.directory, segment.base_offset, SNAPSHOT_SUFFIX))
+            firsts = {each.producer_id: each.current_txn_first_offset for each in entries}
+            return index, {producer: first for producer, first in firsts.items() if first is not None}
+    return 0, {}
+
+
+def _indexed_aborts(segments: list[Segment]) -> list[Aborted]:
     found = []
     for segment in segments:
         path = offset_file(segment.directory, segment.base_offset, ".txnindex")
@@ -240,38 +281,43 @@ def read_piece(
     segment = piece.segment
     decoder = Decoder(segment.topic, segment.partition, piece.first_offset, piece.end_offset, columns)
     decoder.aborted.begin(piece.aborted)
-    position, step, following = piece.start, READ_BYTES, segment.base_offset
-    with task(), open(segment.path, "rb", buffering=0) as file:
-        while position < piece.end:
-            data = memoryview(os.pread(file.fileno(), min(step, piece.end - position), position))
-            table = walk.scan_batches(walk.as_buffer(data), len(data))
-            whole = int(table[-1, walk.POSITION] + table[-1, walk.SIZE]) if len(table) else 0
-            if len(table) and table[-1, walk.SIZE] < 0:
-                torn = int(table[-1, walk.POSITION])
-                if segment.next_base is None and not any(data[torn : torn + 1024]):
-                    # Preallocated space behind the last batch.
-                    data, piece_ends = data[:torn], True
-                else:
-                    raise CorruptBatchError(f"{segment.path} at position {position + torn}: no valid batch header")
-            else:
-                piece_ends = False
-                data = data[:whole]
-                if not whole:
-                    if position + step < piece.end:
-                        step *= 2
-                        continue
-                    if segment.next_base is None:
-                        return  # The last batch is being written, or was when the broker died.
-                    raise CorruptBatchError(f"{segment.path} at position {position}: the batch is truncated")
+    following = segment.base_offset
+    with task():
+        for position, data, table in _chunks(segment, piece.start, piece.end):
             if verify:
                 _verify(segment, data, position, table, following)
                 following = max(
                     following, int((table[:, walk.BASE_OFFSET] + table[:, walk.LAST_OFFSET_DELTA]).max()) + 1
                 )
             yield from decoder.decode(data, read_committed=read_committed)
-            if piece_ends or decoder.next_offset >= piece.end_offset:
+            if decoder.next_offset >= piece.end_offset:
                 return
-            position += whole
+
+
+def _chunks(segment: Segment, position: int, end: int) -> Iterator[tuple[int, memoryview, walk.Int64s]]:
+    """The position, the bytes and the batch table of each run of whole batches. Raises CorruptBatchError."""
+    step = READ_BYTES
+    with open(segment.path, "rb", buffering=0) as file:
+        while position < end:
+            data = memoryview(os.pread(file.fileno(), min(step, end - position), position))
+            table = walk.scan_batches(walk.as_buffer(data), len(data))
+            if len(table) and table[-1, walk.SIZE] < 0:
+                torn = int(table[-1, walk.POSITION])
+                if torn:
+                    yield position, data[:torn], table[:-1]
+                if segment.next_base is None and not any(data[torn : torn + 1024]):
+                    return  # Preallocated space behind the last batch.
+                raise CorruptBatchError(f"{segment.path} at position {position + torn}: no valid batch header")
+            if len(table):
+                whole = int(table[-1, walk.POSITION] + table[-1, walk.SIZE])
+                yield position, data[:whole], table
+                position += whole
+            elif position + step < end:
+                step *= 2
+            elif segment.next_base is None:
+                return  # The last batch is being written, or was when the broker died.
+            else:
+                raise CorruptBatchError(f"{segment.path} at position {position}: the batch is truncated")
 
 
 def _verify(segment: Segment, data: memoryview, position: int, table: walk.Int64s, next_offset: int) -> None:
@@ -279,7 +325,7 @@ def _verify(segment: Segment, data: memoryview, position: int, table: walk.Int64
     end = MAX_OFFSET if segment.next_base is None else segment.next_base
     for row in table:
         at = int(row[walk.POSITION])
-        if at >= len(data) or row[walk.MAGIC] < 2:
+        if row[walk.MAGIC] < 2:
             continue
         base = int(row[walk.BASE_OFFSET])
         where = f"{segment.path} at position {position + at}: the batch at offset {base}"

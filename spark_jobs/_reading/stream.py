@@ -22,6 +22,7 @@ from odradek.spark_jobs._offsets.planning import (
 )
 from odradek.spark_jobs._offsets.position import INITIAL, Position
 from odradek.spark_jobs._offsets.resolve import TopicMetadata, earliest, latest, named_in, resolve
+from odradek.spark_jobs._reading.open_transactions import StreamWatch
 from odradek.spark_jobs._reading.packing import DRIVER_TIMEOUT_MS, PackingHint, is_for_driver, read_on_driver
 from odradek.spark_jobs._reading.tasks import read_range, tasks
 from odradek.spark_jobs._settings.options import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions
@@ -64,6 +65,7 @@ class StreamPlanner:
         self._target: Position | None = None
         self._last_batch_ms: int | None = None
         self._hint = PackingHint(options)
+        self._watch = StreamWatch(metadata, clock)
         self.last_known: dict[Partition, int] = {}
 
     def prepare_available_now(self) -> None:
@@ -110,11 +112,19 @@ class StreamPlanner:
         )
         return Position(offsets, self._topic_ids(partitions))
 
-    def _latest(self) -> Position:
+    def _latest(self, begin: Position) -> Position:
+        """The readable ends. A partition stays at `begin` while that lies inside an open transaction."""
         partitions = self._metadata.partitions(self._options, tolerate_missing=True)
         ids = self._topic_ids(partitions)
-        self.last_known = latest(self._metadata, partitions, tolerate_missing=True)
-        return Position(self.last_known, {topic: ids[topic] for topic, _ in self.last_known if topic in ids})
+        ends = latest(self._metadata, partitions, tolerate_missing=True)
+        ids = {topic: ids[topic] for topic, _ in ends if topic in ids}
+        if self._options.read_committed:
+            self._watch.check(ends)
+            reached = begin.offsets_valid_in(Position(ends, ids))
+            if ahead := [each for each, end in ends.items() if reached.get(each, 0) > end]:
+                ends |= {each: min(reached[each], end) for each, end in self._metadata.log_ends(ahead).items()}
+        self.last_known = ends
+        return Position(ends, ids)
 
     def _topic_ids(self, partitions: Sequence[Partition]) -> dict[str, bytes]:
         return self._metadata.topic_ids({topic for topic, _ in partitions}) if self._options.track_topic_ids else {}
@@ -124,8 +134,8 @@ class StreamPlanner:
         leader may lag for a moment and a broker that has just started knows no topic; if it stays, records are gone:
         report it, and read on from the new end as Spark's connector does, or from the start of a recreated topic."""
         if self._target is not None and self._target.offsets != begin.offsets:
-            self._latest()  # the lag includes what has arrived since
-        end = self._target if self._target is not None else self._latest()
+            self._latest(begin)  # the lag includes what has arrived since
+        end = self._target if self._target is not None else self._latest(begin)
         deadline = self._clock.monotonic_ms() + SUSPICION_MS
         attempts = 0
         while losses := _losses(begin, end):
@@ -133,7 +143,7 @@ class StreamPlanner:
                 break
             attempts += 1
             pause(self._clock, max(self._options.fetch_retry_interval_ms, SUSPICION_STEP_MS))
-            end = self._latest()
+            end = self._latest(begin)
         for loss in losses:
             self._report(loss)
         if self._is_available_now:
@@ -293,7 +303,9 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
         ranges = self.planner.ranges(start, end)
         assert self._metadata is not None
         planned = tasks(self._metadata, self._options, ranges, Position.parse(end).topic_ids)
-        if is_for_driver(planned):
+        # A batch that an earlier run has planned may have to wait for a transaction, which only a task may do.
+        known = self.planner.last_known
+        if is_for_driver(planned) and all(each.end <= known.get((each.topic, each.partition), 0) for each in ranges):
             timeout_ms = min(self._options.poll_timeout_ms, DRIVER_TIMEOUT_MS)
             options = dataclasses.replace(self._options, poll_timeout_ms=timeout_ms)
             self._rows = read_on_driver(read_range(options, planned[0]))

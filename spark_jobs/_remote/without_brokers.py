@@ -26,6 +26,7 @@ class _Extent(NamedTuple):
     start: int = 0
     end: int = 0
     partition_count: int = 0
+    log_end: int = 0
 
 
 class WithoutBrokers:
@@ -79,7 +80,9 @@ class WithoutBrokers:
         if partition not in self._extents:
             found = self._manifest(partition)
             self._extents[partition] = (
-                _Extent() if found is None else _Extent(found.log_start_offset, self._end(found), found.partition_count)
+                _Extent()
+                if found is None
+                else _Extent(found.log_start_offset, self._end(found), found.partition_count, found.end_offset)
             )
         return self._extents[partition]
 
@@ -108,13 +111,16 @@ class WithoutBrokers:
         extents = {partition: self._extent(partition) for partition in wanted}
         return {each: extent.start if wanted[each] == EARLIEST else extent.end for each, extent in extents.items()}
 
+    def log_ends(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
+        return {partition: self._extent(partition).log_end for partition in partitions}
+
     def offsets_by_timestamp(self, wanted: Mapping[Partition, int]) -> dict[Partition, int | None]:
         return {partition: self._search(partition, timestamp) for partition, timestamp in wanted.items()}
 
     def _search(self, partition: Partition, timestamp: int, attempts: int = _SEARCH_ATTEMPTS) -> int | None:
         if (manifest := self._manifest(partition)) is None:
             return None
-        place, end = self._places(partition[0])[partition[1]], self._extent(partition).end
+        place, end = self._places(partition[0])[partition[1]], self._extent(partition).log_end
         try:
             found = self.reader.find_by_timestamp(place, manifest, timestamp, manifest.log_start_offset, end)
         except NotFound:

@@ -154,11 +154,6 @@ class ReadOptions:
             _check_batch_limits(starting, ending)
         strategy = _timestamp_strategy(given)
         include_headers = flag(given, "includeHeaders", False)
-        isolation = given.get("kafka.isolation.level", "read_uncommitted")
-        if isolation not in ("read_committed", "read_uncommitted"):
-            raise OptionError(
-                f"kafka.isolation.level is {isolation!r}; expected 'read_committed' or 'read_uncommitted'"
-            )
         store = _store_options(given)
         return cls(
             bootstrap_servers=_bootstrap(given, store is not None and not streaming and starting is not Edge.GROUP),
@@ -178,7 +173,7 @@ class ReadOptions:
             poll_timeout_ms=positive(given, "kafkaConsumer.pollTimeoutMs") or 120_000,
             fetch_retries=count(given, "fetchOffset.numRetries", 3),
             fetch_retry_interval_ms=count(given, "fetchOffset.retryIntervalMs", 10),
-            read_committed=isolation == "read_committed",
+            read_committed=reads_committed(given),
             client_rack=given.get("kafka.client.rack", ""),
             client_id=given.get("kafka.client.id", CLIENT_ID),
             fetch_max_bytes=positive(given, "kafka.fetch.max.bytes") or 52_428_800,
@@ -340,6 +335,14 @@ def _timestamp(text: str, option: str) -> int:
     if value < 0:
         raise OptionError(f"option {option} is {text!r}; expected milliseconds since 1970-01-01 UTC")
     return value
+
+
+def reads_committed(given: Mapping[str, str]) -> bool:
+    """Whether the isolation level hides aborted and open transactions. Raises OptionError."""
+    level = given.get("kafka.isolation.level", "read_committed")
+    if level not in ("read_committed", "read_uncommitted"):
+        raise OptionError(f"kafka.isolation.level is {level!r}; expected 'read_committed' or 'read_uncommitted'")
+    return level == "read_committed"
 
 
 def read_columns(given: Mapping[str, str], include_headers: bool) -> tuple[str, ...]:

@@ -76,6 +76,12 @@ class AbortedTransactions:
         return is_hidden(self.by_first_offset, self.open_ids, last_offset, producer_id, is_control, is_transactional)
 
 
+def is_abort(view: memoryview, position: int) -> bool:
+    """Whether a control batch begins with an abort marker; compaction leaves some without a record. Raises LogError."""
+    marker = next(iter_records(RecordBatch(view, position)), None)
+    return marker is not None and control_type_of(marker.key) == ControlType.ABORT
+
+
 class Decoder:
     """Decodes one partition's record sets in ascending order.
 
@@ -143,10 +149,8 @@ class Decoder:
         ]
 
     def _is_abort(self, view: memoryview, row: Any) -> bool:
-        """Whether a control batch begins with an abort marker; compaction leaves some without a record."""
         try:
-            marker = next(iter_records(RecordBatch(view, int(row[walk.POSITION]))), None)
-            return marker is not None and control_type_of(marker.key) == ControlType.ABORT
+            return is_abort(view, int(row[walk.POSITION]))
         except LogError as error:
             raise self._corrupt(int(row[walk.BASE_OFFSET]), str(error)) from error
 

@@ -88,8 +88,8 @@ def report(numbers: dict[str, Any]) -> str:
     parts = [
         paragraph(
             "Skew is the largest partition divided by the mean. A record is late if an earlier record in its "
-            "partition has a newer timestamp. Missing offsets were removed by compaction or hold transaction "
-            "markers. Records of aborted transactions are counted unless the report was run with read_committed."
+            "partition has a newer timestamp. Missing offsets were removed by compaction, or hold transaction "
+            "markers or aborted records."
         ),
         table(numbers["topics"]),
     ]
@@ -135,8 +135,7 @@ def _instant(numbers: dict[str, Any], bucket: int) -> str:
 def main(chosen: dict[str, str], html_path: str, kafka: dict[str, str], launch: Launch) -> None:
     """Report record counts, sizes, keys, skew and late records of topics. --json prints all figures.
 
-    The report describes what is stored, so it counts aborted transactions, unless
-    --option kafka.isolation.level=read_committed is given.
+    Aborted transactions are not counted, unless --option kafka.isolation.level=read_uncommitted is given.
     """
     source = {**chosen, **kafka}
     if split := [name for name in kafka if name.lower() in _SPLITTING]:

@@ -119,9 +119,9 @@ class TestRanges:
         producer.begin_transaction()
         producer.produce(topic, "700")
         producer.flush()
-        assert printed(cluster, topic, "--last", "2", "-e", "--read-committed") == ["1", "2"]
-        assert printed(cluster, topic, "--last", "2", "-e") == ["599", "700"]
-        assert printed(cluster, topic, "-e", "--read-committed") == ["0", "1", "2"]
+        assert consume(cluster, topic, "--last", "2", "-e", "--read-committed").out.split() == ["1", "2"]
+        assert printed(cluster, topic, "--last", "2", "-e", "--read-uncommitted") == ["599", "700"]
+        assert consume(cluster, topic, "-e", "--read-committed").out.split() == ["0", "1", "2"]
         producer.abort_transaction()
 
     def test_many_partitions_with_more_than_one_response(self, cluster):

@@ -162,9 +162,9 @@ def test_aborted_transactions_are_left_out(spark: Any, apache: Cluster) -> None:
             producer.abort_transaction(30)
         else:
             producer.commit_transaction(30)
-    rows = reader(spark, apache, topic, **{"kafka.isolation.level": "read_committed"}).collect()
+    rows = reader(spark, apache, topic).collect()
     assert [bytes(r.value).decode() for r in in_order(rows)] == [f"{k} {n}" for k in (0, 2, 4) for n in range(10)]
-    assert reader(spark, apache, topic).count() == 60
+    assert reader(spark, apache, topic, **{"kafka.isolation.level": "read_uncommitted"}).count() == 60
     if connector.available():
         options = {"kafka.bootstrap.servers": apache.bootstrap, "subscribe": topic}
         theirs = spark.read.format("kafka").options(**options).option("kafka.isolation.level", "read_committed").load()

@@ -46,7 +46,6 @@ def revenue(spark: SparkSession, topics: Topics) -> DataFrame:
     """A row for each minute and country, once an order from ten minutes after its end has arrived."""
     source = {
         "kafka.bootstrap.servers": topics.servers,
-        "kafka.isolation.level": "read_committed",  # Skips the service's aborted transactions.
         "subscribe": topics.accepted,
         "startingOffsets": "earliest",
         "odradek.records.per.task": "10000",

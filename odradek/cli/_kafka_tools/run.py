@@ -159,6 +159,7 @@ def _consume(line: Line) -> None:
             options["group_protocol"] = None
         if "partition" in line.given and "from-beginning" not in line.given:  # auto.offset.reset does not apply
             options["from_beginning"] = offset == "earliest"
+        options["read_committed"] = bool(options["read_committed"])  # Kafka's default is read_uncommitted
         consume.check_options(options)
         printer = make_printer(line, sys.stdout.buffer, options["maximum"])
         with _connected(context) as client:

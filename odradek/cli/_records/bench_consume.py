@@ -10,9 +10,8 @@ from odradek.cli._records.consuming.ranges import OffsetFinder, Range
 from odradek.cli._records.latencies import Latencies
 from odradek.cli._terminal.output import warn
 from odradek.client._fetcher import Fetcher, FetchError, FetchSettings
-from odradek.client.batches import reading
+from odradek.client.batches import fetched
 from odradek.client.group_offsets import EARLIEST, LATEST
-from odradek.log.records.old_formats import iter_entries
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import Clock
@@ -29,7 +28,9 @@ class ConsumeLoad:
         self._client = client
         self._clock = clock
         self._topic = topic
-        self._settings = FetchSettings(partition_bytes=fetch_bytes, response_bytes=50 * MB, lanes=in_flight)
+        self._settings = FetchSettings(
+            Range().isolation_level, partition_bytes=fetch_bytes, response_bytes=50 * MB, lanes=in_flight
+        )
         self._topic_id, self._starts = self._locate(LATEST if from_latest else EARLIEST)
         self._active_ns = 0
         self._started_ns = self._ended_ns = 0
@@ -78,14 +79,11 @@ class ConsumeLoad:
         self.latencies.add(latency_ns // 1000)
 
     def _count(self, partition: TopicPartition, data: Any, first: int, stop: int | None) -> tuple[int, int | None]:
-        position, count = first, 0
-        with reading(partition, first):
-            for batch in iter_entries(data.records or b""):
-                # The first batch may begin before what was asked for.
-                count += batch.last_offset + 1 - max(position, batch.base_offset)
-                position = batch.last_offset + 1
+        found = fetched(partition, data, first, stop)
+        # The first batch may begin before what was asked for.
+        count = sum(batch.last_offset + 1 - max(first, batch.base_offset) for batch in found.batches)
         self.bytes += len(data.records or b"")
-        return position, count or None
+        return found.end, count or None
 
     def facts(self) -> dict[str, object]:
         """For programs; latencies in milliseconds."""

@@ -47,7 +47,7 @@ _EXCLUSIVE = (
 _SET_CONFIG = "set the group config {} with `odradek configs set --group`"
 _NOT_IN_SHARE_GROUPS = {
     "from_beginning": _SET_CONFIG.format("share.auto.offset.reset=earliest"),
-    "read_committed": _SET_CONFIG.format("share.isolation.level=read_committed"),
+    **{level: _SET_CONFIG.format(f"share.isolation.level={level}") for level in ("read_committed", "read_uncommitted")},
     **dict.fromkeys(("exit_at_end", "until"), "use --timeout-ms or --max"),
 }
 
@@ -80,7 +80,10 @@ _NOT_IN_SHARE_GROUPS = {
 )  # fmt: skip
 @click.option("--max", "-n", "maximum", type=click.IntRange(1), help="Exit after this many records.")
 @click.option("--timeout-ms", type=Milliseconds(1), help="Exit when no record has arrived for this long.")
-@click.option("--read-committed", is_flag=True, help="Leave out the records of aborted and open transactions.")
+@click.option(
+    "--read-committed/--read-uncommitted", default=None,
+    help="Leave out aborted transactions and stop at an open one, or print all records. Default: --read-committed.",
+)  # fmt: skip
 @click.option(
     "--format", "-f", metavar="FORMAT",
     help="Print this for each record: %t topic, %p partition, %o offset, %T timestamp, %k key, %s value, "
@@ -156,6 +159,8 @@ def _print(session: Session | ShareSession, printer: Printer, interrupts: Interr
 
 def check_options(options: dict[str, Any]) -> None:
     given = {name for name, value in options.items() if value is not None and value is not False}
+    if options["read_committed"] is False:
+        given.add("read_uncommitted")
     if "offset" in given and ("partition" not in given or "from_beginning" in given):
         raise CommandError("--offset requires --partition and cannot be combined with --from-beginning", exit_code=2)
     for pair in _EXCLUSIVE:
@@ -185,7 +190,7 @@ def _range(options: dict[str, Any], now_ms: int) -> Range:
         until = LATEST
     if since is None:
         since = EARLIEST if options["from_beginning"] or until is not None else LATEST
-    return Range(since, options["last"], options["offset"], until, int(options["read_committed"]))
+    return Range(since, options["last"], options["offset"], until, int(options["read_committed"] is not False))
 
 
 def _printer(options: dict[str, Any], *, has_one_topic: bool) -> Printer:

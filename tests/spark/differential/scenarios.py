@@ -150,7 +150,7 @@ def _common_options(chance):
     choices = {
         "failOnDataLoss": ("false", None),
         "includeHeaders": ("true", None),
-        "kafka.isolation.level": ("read_committed", None),
+        "kafka.isolation.level": ("read_committed", "read_uncommitted"),
         "minPartitions": ("5", None, None, None),
         "maxRecordsPerPartition": ("7", None, None, None, None),
     }

@@ -39,6 +39,8 @@ class MadeUpCluster:
     asked: int = 0
     group: dict[Partition, int] = field(default_factory=dict)
     ids: dict[str, bytes] = field(default_factory=dict)
+    open_at: dict[Partition, int] = field(default_factory=dict)
+    """Where an open transaction begins."""
 
     def partitions(self, options: ReadOptions, *, tolerate_missing: bool = False) -> list[Partition]:
         return sorted(p for p in self.ends if options.subscription.matches(p[0]))
@@ -47,7 +49,11 @@ class MadeUpCluster:
         self.asked += 1
         if not wanted.keys() <= self.ends.keys():
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        return {p: self.begins.get(p, 0) if mark == EARLIEST else self.ends[p] for p, mark in wanted.items()}
+        stable = self.ends | self.open_at
+        return {p: self.begins.get(p, 0) if mark == EARLIEST else stable[p] for p, mark in wanted.items()}
+
+    def log_ends(self, partitions):
+        return {p: self.ends[p] for p in partitions}
 
     def topic_ids(self, topics):
         return {topic: self.ids[topic] for topic in topics if topic in self.ids}

@@ -55,6 +55,9 @@ class Cluster:
     def offsets(self, wanted):
         return {place: 0 if mark == EARLIEST else self.log_end for place, mark in wanted.items()}
 
+    def log_ends(self, partitions):
+        return dict.fromkeys(partitions, self.log_end)
+
     @contextlib.contextmanager
     def broker_connection(self, broker, timeout_ms):
         host = {1: OLD, 2: NEW}.get(broker, broker).host
@@ -143,3 +146,10 @@ def test_records_that_exist_and_are_not_returned_are_a_timeout():
 def test_out_of_range_on_a_lagging_replica_is_not_data_loss():
     responses = iter([response(0, -1, ErrorCode.OFFSET_OUT_OF_RANGE), response(10, 10)])
     assert scripted(responses, 10) == ([0], [])
+
+
+def test_a_replayed_range_waits_for_an_open_transaction_beyond_the_poll_timeout(caplog):
+    held = PartitionData(records=memoryview(b""), high_watermark=10, last_stable_offset=0)
+    assert scripted(itertools.chain([held] * 200, [response(10, 10)]), 10) == ([0], [])
+    (warning,) = caplog.messages
+    assert "open transaction in t-0 at offset 0" in warning

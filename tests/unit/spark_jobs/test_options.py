@@ -29,7 +29,7 @@ def test_defaults() -> None:
     assert stream.starting is Edge.LATEST
     assert batch.fail_on_data_loss
     assert not batch.include_headers
-    assert not batch.read_committed
+    assert batch.read_committed
     assert (batch.poll_timeout_ms, batch.fetch_retries, batch.fetch_retry_interval_ms) == (120_000, 3, 10)
     assert stream.max_trigger_delay_ms == 15 * 60_000
     assert batch.columns == ("key", "value", "topic", "partition", "offset", "timestamp", "timestampType")

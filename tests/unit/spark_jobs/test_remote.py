@@ -60,10 +60,10 @@ def rows_of(batches):
 
 
 def alone(**options):
-    """The rows of a batch read without brokers."""
+    """The rows of a batch read without brokers; all of them unless the options have an isolation level."""
     if "assign" not in options and "subscribePattern" not in options:
         options.setdefault("subscribe", "t")
-    reader = OdradekReader({**STORE, **options})
+    reader = OdradekReader({**STORE, **level(False), **options})
     return [row for task in reader.partitions() for row in rows_of(pickle.loads(pickle.dumps(reader)).read(task))]
 
 
@@ -73,7 +73,7 @@ class Brokers(ClusterMetadata):
     def __init__(self, history, uploaded_end, monkeypatch):
         self.history, self.uploaded_end = history, uploaded_end
         self.start, self.topic_id, self.served = 0, PLACE.topic_id, []
-        self.client = self
+        self.client, self._options = self, read_options()
         monkeypatch.setattr(fetcher, "PartitionFetcher", self.fetch)
 
     def metadata(self, names):
@@ -83,7 +83,7 @@ class Brokers(ClusterMetadata):
     def leader(self, topic, partition):
         return None
 
-    def _list_offsets(self, wanted):
+    def _list_offsets(self, wanted, committed=False):
         if self.topic_id is None:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return {each: {EARLIEST: self.start, -5: self.uploaded_end - 1}[mark] for each, mark in wanted.items()}
@@ -108,7 +108,7 @@ class Brokers(ClusterMetadata):
 
     def read(self, start, end, **options):
         task = RangePartition(Range("t", 0, start, end), None, PLACE.topic_id)
-        return rows_of(fetch_rows(self, read_options(**STORE, **options), task))
+        return rows_of(fetch_rows(self, read_options(**STORE, **level(False) | options), task))
 
 
 @pytest.fixture

@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
+from odradek.log.producers.producer_entry import ProducerStateEntry
+from odradek.log.producers.producer_snapshot import encode_snapshot, snapshot_name
 from odradek.log.records.batch_reader import read_batches
 from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import LegacyBatch
@@ -203,6 +205,50 @@ def test_commits_after_an_abort_are_read_wherever_a_piece_begins(tmp_path: Path,
         for offset in batch["offset"].to_pylist()
     ]
     assert found == [offset for offset in (3, 4, 9, 10) if offset >= first]
+
+
+def transactions(place: Path, *segments: str) -> None:
+    """Segments without indexes. A digit is a record of that producer, `+` commits and `-` aborts its predecessor's
+    transaction, and `.` is a plain record."""
+    place.mkdir()
+    offset = producer = 0
+    for segment in segments:
+        with open(place / f"{offset:020}.log", "wb") as file:
+            for sign in segment:
+                producer = int(sign) if sign.isdigit() else producer
+                record = Record(offset, 1000, bytes([0, 0, 0, sign == "+"]), bytes(6))
+                marks = {"producer_id": producer, "producer_epoch": 0, "transactional": True, "control": sign in "+-"}
+                file.write(build_batch([record], **({} if sign == "." else marks)))
+                offset += 1
+
+
+def committed_offsets(place: Path) -> list[int]:
+    pieces = plan_partition(place, Bounds(), 1 << 26, read_committed=True)
+    batches = (batch for each in pieces for batch in read_piece(each, ("offset",), read_committed=True, verify=True))
+    return [offset for batch in batches for offset in batch["offset"].to_pylist()]
+
+
+@pytest.mark.parametrize(
+    ("segments", "offsets", "stop"),
+    [
+        ([".1+.1."], [0, 1, 3], 4),
+        ([".1", "2+.", "."], [0], 1),
+        (["1", "1+2", "2-."], [0, 1, 6], None),
+        (["12", "1+."], [0], 1),
+    ],
+)
+def test_a_read_stops_at_the_first_open_transaction_and_says_so(tmp_path, caplog, segments, offsets, stop):
+    transactions(tmp_path / "t-0", *segments)
+    assert committed_offsets(tmp_path / "t-0") == offsets
+    assert [f"open transaction in t-0 at offset {stop};" in each for each in caplog.messages] == [True] * bool(stop)
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_a_snapshot_gives_the_transactions_that_earlier_segments_left_open(tmp_path, is_damaged):
+    transactions(tmp_path / "t-0", ".1", "2+.")
+    snapshot = encode_snapshot([ProducerStateEntry(1, 0, 0, 1000, 1)])
+    (tmp_path / "t-0" / snapshot_name(2)).write_bytes(snapshot[:-1] if is_damaged else snapshot)
+    assert committed_offsets(tmp_path / "t-0") == [0]
 
 
 def test_file_uris(tmp_path: Path) -> None:

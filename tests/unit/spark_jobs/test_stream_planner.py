@@ -281,3 +281,31 @@ def test_the_lag_of_available_now_includes_later_records():
     cluster.ends[A] = 250
     assert stream.latest_offset(first, ReadMaxRows(100)) == to_json({A: 200})
     assert stream.last_known == {A: 250}
+
+
+def test_a_checkpoint_inside_an_open_transaction_waits_while_other_partitions_go_on(caplog):
+    cluster = MadeUpCluster(ends={A: 20, B: 9}, open_at={A: 5})
+    stream = planner(cluster)
+    end = stream.latest_offset(to_json({A: 12, B: 3}), ALL)
+    assert from_json(end) == stream.last_known == {A: 12, B: 9}
+    assert "open transaction in t-0 at offset 5" in caplog.text
+    cluster.open_at.clear()
+    assert stream.ranges(end, stream.latest_offset(end, ALL)) == [Range("t", 0, 12, 20)]
+
+
+def test_an_open_transaction_does_not_hide_a_real_loss():
+    with pytest.raises(DataLossError, match="ended at 12 and now ends at 8"):
+        planner(MadeUpCluster(ends={A: 8}, open_at={A: 5})).latest_offset(to_json({A: 12}), ALL)
+
+
+def test_a_running_stream_warns_once_of_a_transaction_that_lasts_and_never_of_short_ones(caplog):
+    cluster, clock = MadeUpCluster(ends={A: 100}), PassingClock()
+    stream, end = planner(cluster, clock), to_json({A: 0})
+    end = stream.latest_offset(end, ALL)
+    for second in range(1, 60):
+        clock.advance(1000)
+        cluster.open_at[A], cluster.ends[A] = 100 + min(second, 30), 200 + second
+        end = stream.latest_offset(end, ALL)
+        assert second > 30 or not caplog.messages
+    (warning,) = caplog.messages
+    assert "t-0 at offset 130" in warning

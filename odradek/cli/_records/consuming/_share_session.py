@@ -7,9 +7,12 @@ from collections.abc import Callable, Iterator
 from odradek.cli._records.consuming._epoch_members import ShareMember
 from odradek.cli._records.consuming.session import METADATA_INTERVAL_MS
 from odradek.cli._records.consuming.subscription import Leaders, Subscription
+from odradek.client._configs import GROUP_RESOURCE, describe_configs
+from odradek.client._open_transactions import stop_notice
 from odradek.client._share_fetcher import Place, ShareFetcher
 from odradek.client.batches import MAX_WAIT_MS, Fetched
 from odradek.client.cures import describe
+from odradek.client.group_offsets import LATEST, list_offsets
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -18,6 +21,7 @@ from odradek.timer.clock import Clock, pause
 
 _MAX_RECORDS = 500  # the default max.poll.records of Kafka's consumers
 _RETRY_MS = 200
+_ISOLATION = "share.isolation.level"
 
 
 class ShareSession:
@@ -40,6 +44,7 @@ class ShareSession:
         self._clock = clock
         self._subscription = subscription
         self._warn = warn
+        self._group = group
         self._room = room
         self._idle_timeout_ms = idle_timeout_ms
         self._member = ShareMember(client, clock, group)
@@ -73,7 +78,17 @@ class ShareSession:
                 pause(self._clock, _RETRY_MS)
             is_idle = not is_busy and not self._fetcher.needs_leaders and self._idle_timeout_ms is not None
             if is_idle and self._clock.monotonic_ms() - self._active_ms >= (self._idle_timeout_ms or 0):
+                self._warn_of_transactions()
                 return
+
+    def _warn_of_transactions(self) -> None:
+        """A share fetch does not tell why it is empty. The group's config decides whether they hide records."""
+        partitions = list(self._member.partitions.values())
+        ends, stable = (list_offsets(self._client, partitions, LATEST, level) for level in (0, 1))
+        if held := {each: at for each, at in stable.items() if at < ends.get(each, 0)}:
+            (group,) = describe_configs(self._client, GROUP_RESOURCE, [self._group], [_ISOLATION])
+            if all(each.value != "read_uncommitted" for each in group.configs):
+                self._warn(stop_notice(held, f"the group config {_ISOLATION}=read_uncommitted"))
 
     def delivered(self, partition: TopicPartition, offset: int) -> None:
         """The records of the current range before `offset` have been written."""

@@ -36,7 +36,7 @@ class Range:
     last: int | None = None
     offset: int | None = None
     until: int | None = None
-    isolation_level: int = 0
+    isolation_level: int = 1
 
 
 class OffsetFinder:
@@ -46,10 +46,19 @@ class OffsetFinder:
         self._client = client
         self._clock = clock
         self._wanted = wanted
+        self.open_transactions: Offsets = {}
+        """The first offsets of those that `stops` has put before the wanted end."""
 
     def stops(self, partitions: Collection[TopicPartition]) -> Offsets:
         """The first offset not to print; empty if the partitions are followed."""
-        return {} if self._wanted.until is None else self.at(partitions, self._wanted.until)
+        if (until := self._wanted.until) is None:
+            return {}
+        stops = self._list(partitions, LATEST, 0) if until == LATEST else self.at(partitions, until)
+        if self._wanted.isolation_level:  # asked after the stops, so a lower offset is not just an older one
+            held = {each: at for each, at in self.at(partitions, LATEST).items() if at < stops[each]}
+            self.open_transactions |= held
+            stops |= held
+        return stops
 
     def starts(self, partitions: Collection[TopicPartition], stops: Offsets) -> Offsets:
         if self._wanted.last is not None:
@@ -64,10 +73,11 @@ class OffsetFinder:
         return dict.fromkeys(partitions, self._wanted.offset)
 
     def at(self, partitions: Collection[TopicPartition], timestamp: int) -> Offsets:
-        """The first offset with this timestamp or a later one, else the end."""
+        """The first offset with this timestamp or a later one, else the end. Only LATEST heeds open transactions."""
+        if timestamp < 0:
+            return self._list(partitions, timestamp, self._wanted.isolation_level)
         # The ends come first, so that a record written between the two requests is not skipped.
-        ends = {} if timestamp < 0 else self.at(partitions, LATEST)
-        found = self._list(partitions, timestamp, self._wanted.isolation_level)
+        ends, found = self._list(partitions, LATEST, 0), self._list(partitions, timestamp, 0)
         return {partition: ends[partition] if offset < 0 else offset for partition, offset in found.items()}
 
     def _list(self, partitions: Collection[TopicPartition], timestamp: int, isolation_level: int) -> Offsets:

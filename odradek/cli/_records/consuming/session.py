@@ -9,6 +9,7 @@ from odradek.cli._records.consuming.fetcher import Fetcher
 from odradek.cli._records.consuming.member import GroupMember
 from odradek.cli._records.consuming.ranges import OffsetFinder, Offsets, Range
 from odradek.cli._records.consuming.subscription import Leaders, Subscription
+from odradek.client._open_transactions import LASTING_MS, stop_notice
 from odradek.client.batches import MAX_WAIT_MS, Fetched
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import EARLIEST
@@ -50,6 +51,8 @@ class Session:
         self._delivered: Offsets = {}
         """For each assigned partition, the offset after the last record that the caller has taken."""
         self._committed: Offsets = {}
+        self._told: Offsets = {}
+        """The open transactions that were last warned of."""
         self._missing_ms: dict[TopicPartition, int] = {}
         """Since when the metadata lacks an assigned partition."""
         self._refreshed_ms = self._committed_ms = self._active_ms = 0
@@ -72,6 +75,7 @@ class Session:
         while is_wanted():
             self._maintain()
             if not (self._is_following or self._fetcher.positions):
+                self._warn_of(self._finder.open_transactions)
                 return
             for found in self._fetcher.poll(_POLL_MS):
                 yield found
@@ -79,7 +83,14 @@ class Session:
                     self._active_ms = self._clock.monotonic_ms()
             idle_ms = self._clock.monotonic_ms() - self._active_ms
             if self.idle_timeout_ms is not None and idle_ms >= self.idle_timeout_ms and self._fetcher.is_caught_up:
+                self._warn_of(self._finder.open_transactions | self._fetcher.open_transactions(0))
                 return
+            self._warn_of(self._fetcher.open_transactions(LASTING_MS))
+
+    def _warn_of(self, transactions: Offsets) -> None:
+        if new := dict(transactions.items() - self._told.items()):
+            self._warn(stop_notice(new, "--read-uncommitted"))
+            self._told |= new
 
     def delivered(self, partition: TopicPartition, offset: int) -> None:
         """The records before `offset` have been written, so the offset may be committed."""

@@ -1,0 +1,90 @@
+"""By default our readers leave out aborted transactions, stop at an open one, and say so."""
+
+import json
+
+import pytest
+
+from tests.support import commands, wire
+from tests.support.transactions import transactional_producer, wait_none_open
+
+COMMITTED, EVERYTHING = ["committed"], ["committed", "aborted", "open", "plain"]
+OPEN_AT, END = 4, 6
+PLAIN_MS = wire.now_ms() + 3_000_000  # later than the markers
+
+
+def write_transactions(cluster, topic):
+    """Returns the producer whose transaction is still open."""
+    producer = transactional_producer(cluster.bootstrap, wire.fresh_name("id"))
+    for value, end in [("committed", producer.commit_transaction), ("aborted", producer.abort_transaction)]:
+        producer.begin_transaction()
+        producer.produce(topic, value, timestamp=1_000)
+        assert producer.flush(60) == 0
+        end(60)
+        wait_none_open(cluster, topic, [0])
+    producer.begin_transaction()
+    producer.produce(topic, "open", timestamp=1_000)
+    assert producer.flush(60) == 0
+    assert wire.produce(cluster.brokers[0], topic, wire.batch([b"plain"], timestamps=[PLAIN_MS])).error_code == 0
+    return producer
+
+
+@pytest.fixture(scope="module")
+def held(cluster):
+    topic = cluster.create_topic(configs={"retention.ms": "-1"})
+    producer = write_transactions(cluster, topic)
+    yield topic
+    producer.abort_transaction(60)
+
+
+def notice(topic):
+    return f"the read stops at an open transaction in {topic}-0 at offset {OPEN_AT};"
+
+
+@pytest.mark.parametrize(
+    ("arguments", "values", "is_held"),
+    [
+        (["-e"], COMMITTED, True),
+        (["--from-beginning", "--timeout-ms", "300"], COMMITTED, True),
+        (["-e", "--last", "1"], COMMITTED, True),
+        (["-e", "-p", "0", "--offset", "5"], [], True),
+        (["--until", str(PLAIN_MS)], COMMITTED, True),
+        (["-e", "--max", "1"], COMMITTED, False),
+        (["-e", "--read-uncommitted"], EVERYTHING, False),
+        (["-e", "-X", "isolation.level=read_uncommitted"], EVERYTHING, False),
+    ],
+)
+def test_consume(cluster, held, arguments, values, is_held):
+    done = commands.run("consume", "-b", cluster.bootstrap, held, *arguments)
+    assert (done.code, done.out.split(), done.err.count(notice(held))) == (0, values, int(is_held))
+
+
+def read(reader):
+    batches = (batch for task in reader.partitions() for batch in reader.read(task))
+    return [value.decode() for batch in batches for value in batch["value"].to_pylist()]
+
+
+@pytest.mark.parametrize(
+    ("options", "values", "is_held"),
+    [
+        ({}, COMMITTED, True),
+        ({"endingOffsets": END}, COMMITTED, True),
+        ({"endingOffsets": OPEN_AT}, COMMITTED, False),
+        ({"startingOffsets": 5}, [], True),
+        ({"startingTimestamp": str(PLAIN_MS)}, [], True),
+        ({"kafka.isolation.level": "read_uncommitted"}, EVERYTHING, False),
+    ],
+)
+def test_a_batch_read_of_spark(cluster, held, caplog, options, values, is_held):
+    batch = pytest.importorskip("odradek.spark_jobs._reading.batch")
+    given = {name: json.dumps({held: {"0": each}}) if isinstance(each, int) else each for name, each in options.items()}
+    assert (
+        read(batch.OdradekReader({"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": held, **given})) == values
+    )
+    assert caplog.text.count(notice(held)) == int(is_held)
+
+
+def test_the_segments_format(cluster, held, caplog):
+    segments = pytest.importorskip("odradek.spark_jobs.segments")
+    (directory,) = cluster.brokers[0].directory.rglob(f"{held}-0")
+    assert read(segments.SegmentsReader({"path": str(directory)})) == COMMITTED
+    assert caplog.text.count(notice(held)) == 1
