@@ -36,6 +36,7 @@ BROKER_SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
     "log.segment.bytes": "1073741824",
     "log.segment.delete.delay.ms": "100",
+    "odradek.default.sync.enable": "false",  # as in Kafka
 }
 
 

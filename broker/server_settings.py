@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Container, Mapping
+from dataclasses import replace
 from typing import NamedTuple
 
 from odradek.broker.config._unavailable import UnavailableError
@@ -25,7 +26,8 @@ from odradek.network.server.server_config import ListenerConfig, SocketServerCon
 
 def log_config(config: KafkaConfig) -> LogConfig:
     """The settings of a topic without overrides."""
-    return LogConfig.from_mapping(topic_defaults(config))
+    syncs = config.get_bool("odradek.default.sync.enable") and not config.is_set("log.flush.interval.messages")
+    return replace(LogConfig.from_mapping(topic_defaults(config)), syncs_sole_copy=syncs)
 
 
 def log_manager_settings(config: KafkaConfig) -> LogManagerSettings:

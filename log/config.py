@@ -12,6 +12,8 @@ from odradek.log.java_values import parse_double, parse_integer, trim
 MAX_INT64 = 2**63 - 1
 _TIME_INDEX_ENTRY_BYTES = 12
 _AS_TOTAL_RETENTION = -2
+_DEFAULT_RULES = {"flush.messages": "syncs_sole_copy"}
+"""The fields that depart from Kafka only while nobody has set a key, by that key."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +56,8 @@ class LogConfig:
     remote_log_copy_disable: bool = False
     remote_log_delete_on_disable: bool = False
     remote_storage_enable: bool = False
+    syncs_sole_copy: bool = False
+    """Whether the disk acts as a follower where one machine has all replicas. Setting `flush.messages` ends that."""
     _given: LogConfig | None = field(default=None, repr=False)
 
     # What follows from the settings, worked out once because every append asks for it.
@@ -70,8 +74,8 @@ class LogConfig:
     keeps_own_batches: bool = field(init=False, repr=False, compare=False)
     """Whether an uncompressed batch that a coordinator has built is kept as it is."""
     shares_writes: bool = field(init=False, repr=False, compare=False)
-    """Whether a leader may write several batches at once: none needs a flush, and a segment fills before its indexes
-    would with an entry for every batch that is due one, as Kafka's recovery rebuilds them."""
+    """Whether a leader may write several batches at once: a segment fills before its indexes would with an entry for
+    every batch that is due one, as Kafka's recovery rebuilds them."""
 
     def __post_init__(self) -> None:
         derive = partial(object.__setattr__, self)
@@ -99,10 +103,7 @@ class LogConfig:
             self.compression_type in ("producer", "uncompressed") and self.message_timestamp_type == "CreateTime",
         )
         most_entries = self.segment_bytes // (self.index_interval_bytes + 1) + 2
-        derive(
-            "shares_writes",
-            self.flush_messages == MAX_INT64 and most_entries * _TIME_INDEX_ENTRY_BYTES <= self.segment_index_bytes,
-        )
+        derive("shares_writes", most_entries * _TIME_INDEX_ENTRY_BYTES <= self.segment_index_bytes)
 
     def keeping_remote_records(self) -> LogConfig:
         """For a log that has records only in the store: it stays tiered, without uploads.
@@ -147,7 +148,7 @@ class LogConfig:
 
         Keys that no log reads are skipped. Raises ValueError, naming the key, when a value does not parse.
         """
-        changes: dict[str, Any] = {}
+        changes: dict[str, Any] = {rule: False for key, rule in _DEFAULT_RULES.items() if key in values}
         for key, text in values.items():
             parse = _PARSERS.get(key)
             if parse is None:
@@ -191,5 +192,5 @@ _BY_TYPE: dict[object, Callable[[str], Any]] = {"bool": _boolean, "int": parse_i
 _PARSERS: dict[str, Callable[[str], Any]] = {
     name.replace("_", "."): _SPECIAL.get(name.replace("_", ".")) or _BY_TYPE[setting.type]
     for name, setting in LogConfig.__dataclass_fields__.items()
-    if setting.init and not name.startswith("_")
+    if setting.init and not name.startswith("_") and name not in _DEFAULT_RULES.values()
 }

@@ -7,22 +7,20 @@ handler decides that for itself, and declines what costs too much.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
 from odradek.broker.api.metadata import creates_topics_of, has_many_partitions
-from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_group_busy
-from odradek.broker.turns.calls import _may_wait
 from odradek.broker.turns.fetch import MAX_SESSION_PARTITIONS as MAX_SESSION_PARTITIONS
 from odradek.broker.turns.fetch import FetchGroups
 from odradek.broker.turns.offset_commit import OffsetCommitGroups
 from odradek.broker.turns.produce import ProduceGroups
 from odradek.broker.turns.share import ShareGroups
 from odradek.network.protocol.api import ApiKey
-from odradek.network.server.inline import GroupHandler, InlineRule, Predicate, at_most
+from odradek.network.server.inline import GroupHandler, InlineRule, at_most
 from odradek.network.server.request import Request
 
 _MAX_TRANSACTION_BYTES: Final = 2 << 10
@@ -31,36 +29,6 @@ _MAX_TRANSACTION_BYTES: Final = 2 << 10
 MAX_BYTES = 1 << 16
 """Of a request without records, before it is decoded: some milliseconds."""
 MAX_METADATA_TOPICS = 100
-
-
-def _transaction_predicates(broker: BrokerContext) -> dict[int, Predicate | None]:
-    def are_quick(partitions: Iterable[tuple[str, int]]) -> bool:
-        log_of = broker.replica_manager.partitions.log_of
-        return not any((log := log_of(*each)) is not None and _may_wait(log.config) for each in partitions)
-
-    def are_quick_to_store(*transactional_ids: str) -> bool:
-        partition_of = broker.txn_coordinator.store.partition_of
-        return are_quick((TRANSACTION_TOPIC, partition_of(each)) for each in transactional_ids)
-
-    def add_partitions(request: Request) -> bool:
-        if request.size > _MAX_TRANSACTION_BYTES:
-            return False
-        if request.header.api_version < 4:
-            return are_quick_to_store(request.message.v3_and_below_transactional_id)
-        return are_quick_to_store(*(each.transactional_id for each in request.message.transactions))
-
-    def end(request: Request) -> bool:
-        return request.size <= _MAX_TRANSACTION_BYTES and are_quick_to_store(request.message.transactional_id)
-
-    def write_markers(request: Request) -> bool:
-        return request.size <= _MAX_TRANSACTION_BYTES and are_quick(
-            (topic.name, index)
-            for marker in request.message.markers
-            for topic in marker.topics
-            for index in topic.partition_indexes
-        )
-
-    return {ApiKey.ADD_PARTITIONS_TO_TXN: add_partitions, ApiKey.END_TXN: end, ApiKey.WRITE_TXN_MARKERS: write_markers}
 
 
 def _is_quick_heartbeat(broker: BrokerContext, request: Request) -> bool:
@@ -84,7 +52,9 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
             ApiKey.HEARTBEAT: partial(_is_quick_heartbeat, broker),
-            **_transaction_predicates(broker),
+            ApiKey.ADD_PARTITIONS_TO_TXN: at_most(_MAX_TRANSACTION_BYTES),
+            ApiKey.END_TXN: at_most(_MAX_TRANSACTION_BYTES),
+            ApiKey.WRITE_TXN_MARKERS: at_most(_MAX_TRANSACTION_BYTES),
         }
     )
     rule.groups[ApiKey.PRODUCE] = ProduceGroups(broker).handle

@@ -10,11 +10,16 @@ from odradek.broker.config._tiering import report_missing_store
 from odradek.broker.config.dynamic_checks import LISTENER_KEYS, OF_BOTH, OF_LOGINS
 from odradek.broker.config.honoured import plain_name
 from odradek.broker.config.keys import ConfigError, shown
-from odradek.broker.config.topic_config import topic_defaults
 from odradek.broker.config.topic_keys import TOPIC_KEYS
-from odradek.broker.server_settings import broker_info, cleaner_config, ip_overrides, listener_config, listener_limits
+from odradek.broker.server_settings import (
+    broker_info,
+    cleaner_config,
+    ip_overrides,
+    listener_config,
+    listener_limits,
+    log_config,
+)
 from odradek.controller.zk import paths
-from odradek.log.config import LogConfig
 from odradek.network.tls.settings import KEYS as TLS_KEYS
 
 if TYPE_CHECKING:
@@ -132,7 +137,7 @@ class Reconfiguration:
     # ------------------------------------------------------------------ receivers
 
     def _log_defaults(self) -> None:
-        self._parts.log_manager.update_default_config(LogConfig.from_mapping(topic_defaults(self._parts.config)))
+        self._parts.log_manager.update_default_config(log_config(self._parts.config))
 
     def _listeners(self) -> None:
         """Serve the listeners that are named now, and tell the cluster where they are. One that cannot be served is an

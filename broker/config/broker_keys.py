@@ -254,6 +254,7 @@ _KEYS = (
     ConfigKey("odradek.console.schema.registry.user", PASSWORD, None, LOW, internal=True),
     ConfigKey("odradek.console.write", BOOLEAN, "false", MEDIUM, internal=True),
     ConfigKey("odradek.default.retention.enable", BOOLEAN, "true", LOW, internal=True),
+    ConfigKey("odradek.default.sync.enable", BOOLEAN, "true", LOW, internal=True),
     ConfigKey("odradek.election.wait.ms", INT, "300000", MEDIUM, rule=at_least(0), internal=True),
     ConfigKey("odradek.group.disconnect.grace.ms", INT, "0", MEDIUM, rule=at_least(0), internal=True),
     ConfigKey("odradek.http.host", STRING, "127.0.0.1", MEDIUM, rule=non_empty, internal=True),

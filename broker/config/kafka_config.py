@@ -17,6 +17,9 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import resolve
 from odradek.network.text_files import TextError, read_text
 
+_OWN_DEFAULTS = ("log.flush.interval.messages",)
+"""Without these keys the broker is safer than Kafka, so setting one is a change even if its value stays."""
+
 
 class KafkaConfig:
     """Typed values of every broker key.
@@ -80,6 +83,11 @@ class KafkaConfig:
         """The value in milliseconds of a family such as `log.retention.ms`/`.minutes`/`.hours`: the first one set."""
         return synonym_ms(self._values, name)
 
+    def is_set(self, name: str) -> bool:
+        """Whether the file or a dynamic config has this key or one of its synonyms, even with the default value."""
+        levels = self.originals, self.dynamic_default, self.dynamic_broker
+        return any(member in level for member in synonyms_of(name) for level in levels)
+
     def own_of_listener(self, name: str) -> int | None:
         """The number that `listener.name.<listener>.<key>` sets, dynamically or in the file; None if nothing does."""
         for level in (self.dynamic_broker, self.dynamic_default, self.originals):
@@ -122,9 +130,13 @@ class KafkaConfig:
             if plain_name(name) != name and plain_name(name) in OWN_LISTENER_KEYS
         }
         old = {name: self.of_listener(name) for name in named}
+        was_set = {name: self.is_set(name) for name in _OWN_DEFAULTS}
         self._values = values  # first: whoever sees the new overrides takes them for applied
         self.dynamic_broker, self.dynamic_default = dict(broker), dict(default)
         changed.update({name: (old[name], new) for name in named if (new := self.of_listener(name)) != old[name]})
+        for name in _OWN_DEFAULTS:
+            if self.is_set(name) != was_set[name]:
+                changed.setdefault(name, (values[name], values[name]))
         return changed
 
     def merged(self, broker: Mapping[str, str], default: Mapping[str, str]) -> dict[str, Any]:

@@ -116,11 +116,15 @@ class InternalTopic:
             for number in filter(run.has_failed, run.aside):
                 writes[number][_ON_DONE](appender.result_of(run, number).error, -1)
             written = filterfalse(run.has_failed, run.batches)
-        if is_replicated or required_acks != ALL_REPLICAS:
+        if is_replicated or not (required_acks == ALL_REPLICAS or (required_acks and run.awaits_flush)):
             _call_back(writes, run, written, _NONE)
         elif waiters := _waiters_of(run):
             appender.await_replication(
-                tp, waiters, timeout_ms, lambda done, error: _call_back(writes, run, map(_SENDER, done), error)
+                tp,
+                waiters,
+                timeout_ms,
+                lambda done, error: _call_back(writes, run, map(_SENDER, done), error),
+                required_acks,
             )
 
     def read(self, partition: int, buffer_bytes: int) -> Iterator[Batch]:

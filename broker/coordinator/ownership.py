@@ -132,11 +132,6 @@ class Ownership(Generic[T]):
         with self.lock:
             return list(self._owned.values())
 
-    def any_partition(self) -> int | None:
-        """One of the owned partitions, if there is any."""
-        with self.lock:
-            return next(iter(self._owned), None)
-
     @property
     def is_loading(self) -> bool:
         """Whether any partition is being loaded."""

@@ -125,7 +125,7 @@ class LeaderAppender:
         versions = {number: write.transaction_version for number, write in enumerate(writes)}
         guarded = [(number, write.guards) for number, write in enumerate(writes) if write.guards]
         results: list[dict[TopicPartition, PartitionAppendResult]] = [{} for _ in writes]
-        are_replicated = True
+        are_replicated, awaits_flush = True, False
         for tp, batches in sent.items():
             refusal = refusal_of(tp.topic, required_acks, allows_internal)
             if disks.slow_checks != slow_checks and is_given_up is not None and is_given_up():
@@ -137,6 +137,7 @@ class LeaderAppender:
             run = Run(origin, lambda _: required_acks == -1)
             run.guards, run.transaction_versions = {number: guards.get(tp) for number, guards in guarded}, versions
             are_replicated &= self.append_records(tp, run, batches.items())
+            awaits_flush |= run.awaits_flush
             for number in batches:
                 result = results[number][tp] = self.result_of(run, number)
                 if run.batches[number].memory_bytes and not result.error:
@@ -144,6 +145,8 @@ class LeaderAppender:
         for write, of_write in zip(writes, results, strict=True):
             if are_replicated:
                 write.callback(of_write)
+            elif awaits_flush and required_acks == 1:
+                self._wait(timeout_ms, required_acks, of_write, write.callback)
             else:
                 self.acknowledge(timeout_ms, required_acks, of_write, write.callback)
 
@@ -227,16 +230,25 @@ class LeaderAppender:
         if required_acks == -1:
             for tp, result in results.items():
                 if result.error is _NONE and not self.is_replicated(tp, result.last_offset):
-                    operation = DelayedProduce(timeout_ms, results, self._partitions, self._metrics, callback)
-                    self._delayed.produce.try_complete_else_watch(operation, list(results))
+                    self._wait(timeout_ms, required_acks, results, callback)
                     return
         callback(results)
 
+    def _wait(
+        self,
+        timeout_ms: int,
+        acks: int,
+        results: dict[TopicPartition, PartitionAppendResult],
+        callback: ProduceCallback,
+    ) -> None:
+        operation = DelayedProduce(timeout_ms, results, self._partitions, self._metrics, callback, acks)
+        self._delayed.produce.try_complete_else_watch(operation, list(results))
+
     def await_replication(
-        self, tp: TopicPartition, group: list[Append], timeout_ms: int, callback: ReplicatedCallback
+        self, tp: TopicPartition, group: list[Append], timeout_ms: int, callback: ReplicatedCallback, acks: int
     ) -> None:
         """Call back for written batches of separate requests, given in log order, as the replicas reach them."""
-        operation = DelayedAppends(timeout_ms, tp, group, self._partitions, self._metrics, callback)
+        operation = DelayedAppends(timeout_ms, tp, group, self._partitions, self._metrics, callback, acks)
         self._delayed.produce.try_complete_else_watch(operation, (tp,), has_looked=True)
 
     def is_replicated(self, tp: TopicPartition, last_offset: int) -> bool:

@@ -25,7 +25,7 @@ from odradek.controller._quorum import machines_of, spanned, spare
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
 from odradek.log.partition._changes import Changes
 from odradek.log.partition._cuts import keep_gap, start_after_remote
-from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run, flush_run, is_flush_due, write_run
+from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run, is_flush_due, write_run
 from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
@@ -51,6 +51,9 @@ class Partition:
     """Public attributes are for reading by others under `lock`, or as a hint without it."""
 
     __slots__ = (
+        "_flush_end",
+        "_is_on_one_machine",
+        "_is_syncing",
         "adding_replicas",
         "assignment",
         "changes",
@@ -86,6 +89,9 @@ class Partition:
         self.removing_replicas: tuple[int, ...] = ()
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
+        self._is_on_one_machine = False
+        self._flush_end = 0  # `flush.messages` has asked for a sync up to here
+        self._is_syncing = False
         self.changes = Changes()
         """Its log announces through it too."""
         self.replica = Replica(topic_partition, self.changes)
@@ -186,6 +192,8 @@ class Partition:
             for broker_id in self.assignment:
                 if broker_id != local and broker_id not in self.remote_replicas:
                     self.remote_replicas[broker_id] = RemoteReplica(broker_id)
+            # A replica that is being added is no copy yet.
+            self._is_on_one_machine = self.environment.machine >= {*self.assignment} - {*self.adding_replicas}
             log = self._ensure_log(topic_id, is_new=state.is_new)
             keep_gap(log)  # a leader cannot fetch the missing offsets, so they stay missing on all replicas
             if not was_leader:
@@ -237,6 +245,7 @@ class Partition:
             is_new_epoch = state.leader_epoch > self.leader_epoch
             self.take(IsrEvent.FOLLOWS, _told(state, LeaderRecoveryState(state.leader_recovery_state)))
             self.remote_replicas.clear()
+            self._flush_end = 0
             log = self._ensure_log(topic_id, is_new=state.is_new)
             if state.leader >= 0:
                 self._cut_at_gap(log, in_isr=self.environment.broker_id in state.isr)
@@ -347,7 +356,7 @@ class Partition:
         """Append batches in order and set the outcome of each. Raises NOT_LEADER_OR_FOLLOWER.
 
         Returns the bytes written (-1 unless every batch was stored as sent), the log start offset, and whether the high
-        watermark moved. The batches are checked before the lock is taken, and flushed after it is released.
+        watermark moved. The batches are checked before the lock is taken.
         """
         run = Run.of(group, origin, self._led_log())
         moved = self._append_run(run)
@@ -366,23 +375,12 @@ class Partition:
                 return False
             if self.remote_replicas and not all(map(run.needs_all_replicas, run.batches)):
                 self.replica.acknowledged.note_append(log, is_exposed=not has_enough)
-            if not is_flush_due(log):
-                if not self.remote_replicas:
-                    return self._advance_alone(log, log.local.end)
-                return in_sync == 1 and self.maybe_advance_high_watermark()  # no follower has the records yet
-            written, truncations = log.log_end_offset_metadata, log.local.truncations
-        if not flush_run(log, run):
-            return False
-        with self.lock:
-            if log.local.truncations != truncations:  # as a follower meanwhile; the offsets may be those of others
-                raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-            if log.offline and self.log in (log, None):  # so not flushed; after a move, the new log has the records
-                raise log.offline_error()
-            # The log of a move to another directory has taken over the high watermark from before this append.
-            if self.remote_replicas or not is_flush_due(log) or self.log is not log or self.leader_epoch != epoch:
-                return self.maybe_advance_high_watermark()
-            # A later append is not flushed yet.
-            return self._advance_alone(log, written)
+            if is_flush_due(log):
+                run.awaits_flush, self._flush_end = True, run.end_offset
+            reached = self._reached_by_disk(log)
+            if not self.remote_replicas:
+                return self._advance_alone(log, reached)
+            return in_sync == 1 and self.maybe_advance_high_watermark()  # no follower has the records yet
 
     def _led_log(self) -> PartitionLog:
         log = self.log
@@ -508,10 +506,39 @@ class Partition:
                 return _ENOUGH
         return True, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
 
+    def has_flushed(self, required_offset: int) -> tuple[bool, ErrorCode]:
+        """`has_enough_replicas` for an acks=1 append that awaits a flush."""
+        log = self.log
+        if log is None or not self.replica.is_leader:
+            return True, ErrorCode.NOT_LEADER_OR_FOLLOWER
+        return _ENOUGH if log.local.synced.message_offset >= min(required_offset, self._flush_end) else _NOT_YET
+
+    # ------------------------------------------------------------------ the leader's own disk
+
+    def _reached_by_disk(self, log: PartitionLog) -> LogOffsetMetadata:
+        """Under `lock`: how far the disk lets the high watermark go. If that is not the log end, a sync is under way.
+
+        Where one machine has all replicas, its disk acts as a follower. Otherwise only `flush.messages` waits for it.
+        """
+        local = log.local
+        required = local.end[0] if local.config.syncs_sole_copy and self._is_on_one_machine else self._flush_end
+        if local.synced[0] >= required or local.synced[0] >= local.end[0]:
+            return local.end
+        if not self._is_syncing and not log.has_failed:
+            self._is_syncing = True
+            self.environment.sync_soon(self, log)
+        return local.synced
+
+    def end_sync(self) -> None:
+        """Move the high watermark after a sync, and begin the next for what was appended meanwhile."""
+        with self.lock:
+            self._is_syncing = False
+            self.maybe_advance_high_watermark()
+
     # ------------------------------------------------------------------ high watermark
 
     def maybe_advance_high_watermark(self) -> bool:
-        """Move the leader's high watermark as far as the maximal ISR allows. Call under `lock`; no-op on a follower.
+        """Move a leader's high watermark as far as its disk and the maximal ISR allow. Call under `lock`.
 
         Frozen while under min.insync.replicas, and while there are eligible leader replicas. A replica outside the ISR
         that is caught up holds it back too, so that the replica can join. So does an ISR member without a replica: a
@@ -520,16 +547,16 @@ class Partition:
         log = self.log
         if log is None or not self.replica.is_leader:
             return False
+        candidate = self._reached_by_disk(log)
         if not self.remote_replicas:
-            return self._advance_alone(log, log.local.end)
+            return self._advance_alone(log, candidate)
         maximal = self.isr_state.maximal
         if not maximal.issubset(self.assignment):
             return False
         if self.is_under_min_isr or self.replica.state.has_eligible:
             return False
         environment = self.environment
-        candidate: LogOffsetMetadata = log.log_end_offset_metadata
-        leader_end = candidate.message_offset
+        leader_end = log.local.end[0]
         now = -1
         for broker_id, replica in self.remote_replicas.items():
             if replica.log_end_offset >= candidate.message_offset:
@@ -592,7 +619,8 @@ class Partition:
     def forget_positions(self) -> None:
         """Under `lock`: the log has other files, in which the places of the followers' offsets mean nothing."""
         if self.log is not None:
-            self.log.local.changes = self.changes
+            local = self.log.local
+            local.changes, local.synced = self.changes, LogOffsetMetadata(local.synced.message_offset)
         self.changes.announce()
         for replica in self.remote_replicas.values():
             replica.log_end_offset_metadata = LogOffsetMetadata(replica.log_end_offset)

@@ -41,6 +41,8 @@ class PartitionEnvironment(Protocol):
     """What a partition needs of its broker. `ReplicaManager` provides it."""
 
     broker_id: int
+    machine: frozenset[int]
+    """The ids of the brokers on this machine, with this broker's."""
     clock: Clock
     lag_time_max_ms: int
     alter_partition: AlterPartitionSender
@@ -56,5 +58,8 @@ class PartitionEnvironment(Protocol):
     def is_alive(self, broker_id: int) -> bool: ...
 
     def create_log(self, tp: TopicPartition, topic_id: bytes, *, is_new: bool, is_future: bool) -> PartitionLog: ...
+
+    def sync_soon(self, partition: Any, log: PartitionLog) -> None:
+        """Sync the log on another thread, call the partition's `end_sync`, and wake what waits for it."""
 
     def log_topic_id(self, tp: TopicPartition) -> bytes | None: ...

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
@@ -51,6 +52,8 @@ from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.log._directory.log_dir import Lane
+from odradek.log._disk import awaited
+from odradek.log.errors import StorageError
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
@@ -95,6 +98,8 @@ class ReplicaManager:
     ) -> None:
         self.config = config
         self.broker_id = config.broker_id
+        self.machine = frozenset({config.broker_id})
+        """Replaced at the start of a broker that has siblings."""
         self.clock = clock
         self.lag_time_max_ms = config.get_int("replica.lag.time.max.ms")
         self.log_manager = log_manager
@@ -359,6 +364,16 @@ class ReplicaManager:
         """
         write = _Write(entries, callback, guards or {}, transaction_version)
         self.appender.append_writes(timeout_ms, required_acks, [write], origin, internal_topics_allowed)
+
+    def sync_soon(self, partition: Partition, log: PartitionLog) -> None:
+        self.disks.of(log.local.directory).submit(Lane.SYNC, partial(self._sync, partition, log))
+
+    def _sync(self, partition: Partition, log: PartitionLog) -> None:
+        with awaited(), suppress(StorageError):  # reported: the directory fails, and with it the writes that wait
+            log.sync()
+        partition.end_sync()
+        self.delayed.check_all(partition.topic_partition)
+        self._action_queue.run()
 
     # ------------------------------------------------------------------ fetch
 

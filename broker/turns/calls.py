@@ -9,7 +9,6 @@ from typing import TypeVar
 from odradek.broker.requests._failures import call_of as call_of
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests.context import BrokerContext
-from odradek.log.config import MAX_INT64, LogConfig
 from odradek.network.server.request import Request
 
 T = TypeVar("T")
@@ -41,11 +40,6 @@ def note_waiting(requests: list[Request]) -> None:
     now = requests[0].responder.now_ns()
     for request in requests:
         request.local_done_ns = request.local_done_ns or now
-
-
-def _may_wait(config: LogConfig) -> bool:
-    """Whether an append to a log with these settings may wait for the disk."""
-    return config.flush_messages != MAX_INT64
 
 
 def _by_directory(

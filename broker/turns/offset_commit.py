@@ -1,7 +1,7 @@
 """A turn's OffsetCommit requests, on the event loop. The steps are in `broker.requests._offset_commit`.
 
-A request is left to the handler pool only for its cost: it is large, it waits for ZooKeeper (version 0) or for its
-group's lock, or its append may wait for the disk.
+A request is left to the handler pool only for its cost: it is large, or it waits for ZooKeeper (version 0) or for
+its group's lock.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_busy
 from odradek.broker.requests.quota_call import QuotaCall, _is_limited
 from odradek.broker.requests.registry import Call
-from odradek.broker.turns.calls import _by_directory, _may_wait, note_waiting, share_time
+from odradek.broker.turns.calls import _by_directory, note_waiting, share_time
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.server.request import Request
 
@@ -76,7 +76,7 @@ class OffsetCommitGroups:
                     continue
                 log, group = log_of(OFFSETS_TOPIC, partition), served(partition, commit.committer.group_id)
                 must_wait = load_of_groups(broker, partition) if group is None else _is_busy(group)
-                if must_wait or (log is not None and _may_wait(log.local.config)):
+                if must_wait:
                     declined.append(request)
                 else:
                     taken.append(_new(_Taken, (request, commit, offsets, partition, log)))

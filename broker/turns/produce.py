@@ -21,8 +21,7 @@ from odradek.broker.requests._produce.waiting import terms_of
 from odradek.broker.requests._read_ahead import Terms, has_more
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
-from odradek.broker.turns.calls import _by_directory, _may_wait, has_quotas, share_time
-from odradek.log.config import LogConfig
+from odradek.broker.turns.calls import _by_directory, has_quotas, share_time
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._budget import Budget, TooCostlyError
 from odradek.log.records._expansion import QUICK_LIMIT
@@ -41,11 +40,6 @@ _TURN_BYTES: Final = 8 << 20
 _TURN_LOOP_BYTES: Final = 16 << 10
 """Of the records that a turn rebuilds or rejects one by one."""
 _REQUEST: Final = attrgetter("request")
-
-
-def is_quick_to_append(config: LogConfig) -> bool:
-    """Whether a topic neither flushes nor compresses when a batch is appended."""
-    return not _may_wait(config) and config.compression_type in ("producer", "uncompressed")
 
 
 class ProduceGroups:
@@ -137,7 +131,7 @@ def _directories_of(produce: Produce) -> frozenset[str]:
 
 def _may_sync(log: PartitionLog) -> bool:
     """The first append to a new log may have to write its topic id."""
-    return log.metadata_dirty or _may_wait(log.local.config)
+    return log.metadata_dirty
 
 
 def _parse(request: Request) -> wire.Parsed:

@@ -10,11 +10,9 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
-from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.share.sessions import ShareSessions
 from odradek.broker.share.state_sync import StateSync
-from odradek.broker.turns.calls import _may_wait
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.handler_pool import run_request
 from odradek.network.server.request import Request
@@ -33,7 +31,7 @@ class ShareGroups:
         self._serve = serve
 
     def handle(self, requests: list[Request]) -> list[Request]:
-        if not self._broker.features.has_kafka4 or not self._is_state_quick_to_append():
+        if not self._broker.features.has_kafka4:
             return requests
         declined, small, sessions = [], [], self._broker.share_partitions().sessions
         for request in requests:
@@ -53,12 +51,6 @@ class ShareGroups:
         with self._broker.share_partitions().shared_writes(postponed):
             for request in waiting:
                 run_request(request, self._serve, request.responder.now_ns())
-
-    def _is_state_quick_to_append(self) -> bool:
-        """All partitions of the state topic have the same settings, and only those coordinated here are appended to."""
-        number = self._broker.share_coordinator.any_partition()
-        log = None if number is None else self._broker.replica_manager.partitions.log_of(SHARE_TOPIC, number)
-        return log is None or not _may_wait(log.config)
 
 
 def _hand_over(waiting: Iterator[Request], postponed: dict[StateSync, None]) -> None:

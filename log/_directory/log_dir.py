@@ -33,6 +33,8 @@ from odradek.timer.executor import ThreadExecutor, Work
 from odradek.timer.worker import Workers
 
 MAX_READS_AHEAD: Final = 64
+SYNCERS: Final = 16
+"""How many logs of a directory are synced at once. A file system commits concurrent syncs together."""
 _PATIENCE_MS: Final = 400
 """How long a call may have lasted before `submit` stops waiting."""
 _DRAIN_MS: Final = 5_000
@@ -49,6 +51,8 @@ class Lane(Enum):
     """A read for a request, which waits. So the requests bound this queue."""
     READ_AHEAD = "ahead"
     """A read that no request waits for yet. It is dropped unless the directory is healthy and the queue short."""
+    SYNC = "sync"
+    """A sync that writes wait for. A partition has one at a time, which bounds this queue."""
     CHANGE = "control"
     """A change of the partitions in `keys`. Changes are done in order, and the caller waits while the disk works."""
     DELETE = "delete"
@@ -67,6 +71,7 @@ def _executors(name: str, workers: Workers | None) -> dict[Lane, ThreadExecutor]
     """An executor starts its threads when work first needs them."""
     found = {lane: ThreadExecutor(f"{name}-{lane.value}") for lane in Lane}
     found[Lane.READ] = ThreadExecutor(f"{name}-{Lane.READ.value}", READERS, workers)
+    found[Lane.SYNC] = ThreadExecutor(f"{name}-{Lane.SYNC.value}", SYNCERS, workers)
     found[Lane.DELETE] = found[Lane.CHANGE]
     return found
 
@@ -214,7 +219,7 @@ class LogDir(DirectoryFiles):
                     self._submit_once(lane, partial(self._read_ahead, work), keys)
             case Lane.URGENT:
                 self._submit_once(lane, work, keys)
-            case Lane.BACKGROUND | Lane.RETRY:
+            case Lane.BACKGROUND | Lane.RETRY | Lane.SYNC:
                 self._executors[lane].submit(work)
         return False
 

@@ -54,7 +54,7 @@ class LogMaintenance:
         tasks: list[tuple[str, Callable[[str], None], int, int]] = [
             ("kafka-log-retention", self.cleanup_logs, delay, settings.retention_check_ms),
             ("kafka-log-flusher", self.flush_dirty_logs, delay, settings.flush_check_ms),
-            ("kafka-recovery-point-checkpoint", self.checkpoint_recovery_points, delay,
+            ("kafka-recovery-point-checkpoint", self._advance_recovery_points, delay,
              settings.recovery_point_checkpoint_ms),
             ("kafka-log-start-offset-checkpoint", self.checkpoint_log_start_offsets, delay,
              settings.log_start_offset_checkpoint_ms),
@@ -95,6 +95,13 @@ class LogMaintenance:
         for log in self._logs(path):
             if now - log.last_flushed_ms >= log.config.flush_ms:
                 self._guarded(log, "flushing", log.flush)
+
+    def _advance_recovery_points(self, path: str) -> None:
+        """The syncs of `flush.messages` leave out the indexes, so the recovery point follows them only here."""
+        for log in self._logs(path):
+            if log.config.flush_messages < MAX_INT64:
+                self._guarded(log, "flushing", partial(log.flush_up_to, log.local.synced.message_offset))
+        self.checkpoint_recovery_points(path)
 
     def remove_expired_producers(self, path: str | None = None) -> None:
         for log in self._logs(path):

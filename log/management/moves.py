@@ -118,7 +118,7 @@ class LogMoves:
             if source is not None:
                 with suppress(StorageError):  # reported: the exchange goes on without that directory
                     _sync_topic_id(source)
-            if source is not None and source.recovery_point > future.recovery_point:
+            if source is not None and max(source.recovery_point, source.local.synced[0]) > future.recovery_point:
                 future.flush()  # what was durable stays so
             future_tags = self._metrics.tags_of(future)
             with waiting_at_most(0):  # the caller has the partition's lock

@@ -141,6 +141,8 @@ class Run:
     """For the transactional batches that were verified with their coordinator."""
     transaction_versions: Mapping[Any, int] = MappingProxyType({})
     """For the markers whose coordinator has named one."""
+    awaits_flush = False
+    """Whether `flush.messages` has asked for a sync, for which acks=1 waits too."""
 
     def __init__(self, origin: AppendOrigin, needs_all_replicas: Callable[[Any], bool]) -> None:
         """`needs_all_replicas` says whether a sender has asked for acks=all."""
@@ -204,7 +206,7 @@ class Run:
 
 
 def write_run(log: PartitionLog, run: Run, batches: dict[Any, CheckedBatch], leader_epoch: int) -> None:
-    """Write batches of the run in order and note their outcomes; `flush_run` must follow if `is_flush_due`."""
+    """Write batches of the run in order and note their outcomes. A sync must follow if `is_flush_due`."""
     with log.lock:
         run.first_offset, run.log_start_offset = log.local.end.message_offset, log.start.offset
         rest = iter(batches.items())
@@ -226,17 +228,8 @@ def is_stored(log: PartitionLog, batch: CheckedBatch) -> bool:
 def is_flush_due(log: PartitionLog) -> bool:
     """Whether `flush.messages` asks for a flush."""
     local = log.local
-    return local.end[0] - local.recovery_point >= local.config.flush_messages
-
-
-def flush_run(log: PartitionLog, run: Run) -> bool:
-    """Flush the log, without a lock. False if that fails, and with it every batch that has not failed before."""
-    try:
-        log.flush()
-    except Exception as error:
-        run.aside |= {sender: error for sender in run.batches if not run.has_failed(sender)}
-        return False
-    return True
+    start = local.end[0] - local.config.flush_messages
+    return start >= local.recovery_point and start >= local.synced[0]
 
 
 class _ProducerChanges:

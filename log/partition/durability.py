@@ -154,23 +154,42 @@ class LogDurability(LogBase):
         if self.local.unflushed_messages:
             self.flush_leader_epochs()
         with self.io(f"flushing {self.topic_partition}"):
-            if not self.name_is_durable:
-                fsync_directory(self.parent_dir)
-                self.name_is_durable = True
-            try:
-                self.local.flush(offset)
-            except FileNotFoundError:
-                # The directory is being renamed, for a deletion or a move: the disk is well.
-                with self.lock:
-                    if self.offline:
-                        return
-                    self.local.flush(offset)
-                    fsync_directory(self.directory)
+            self._write_through(self.local.flush, offset)
             with self.lock:
-                if self.local.truncations != truncations:
+                if self.offline or self.local.truncations != truncations:
                     return
                 gap = self.gap_offset  # the next start has to find it again, until it is dealt with
                 self.local.mark_flushed(recovery_point if gap is None else min(recovery_point, gap))
+
+    def sync(self) -> None:
+        """Make the records durable, and raise `local.synced` unless the log was cut meanwhile. Raises `StorageError`.
+
+        The leader epochs and the indexes can wait for a flush: a recovery finds them in the batches.
+        """
+        local = self.local
+        with self.lock:
+            end, truncations = local.end, local.truncations
+        try:
+            self._write_through(local.sync, end.message_offset)
+        except OSError as error:
+            raise self.storage_error(f"syncing {self.topic_partition}", error) from error
+        with self.lock:
+            # After a failure the kernel may have dropped the pages, and then reports success.
+            if local.truncations == truncations and not self.has_failed:
+                local.synced = end
+
+    def _write_through(self, write: Callable[[int], None], offset: int) -> None:
+        if not self.name_is_durable:
+            fsync_directory(self.parent_dir)
+            self.name_is_durable = True
+        try:
+            write(offset)
+        except FileNotFoundError:
+            # The directory is being renamed, for a deletion or a move: the disk is well.
+            with self.lock:
+                if not self.offline:
+                    write(offset)
+                    fsync_directory(self.directory)
 
     def take_producer_snapshot(self) -> None:
         """Write a producer snapshot at the log end offset, durably.

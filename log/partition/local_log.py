@@ -140,6 +140,7 @@ class LocalLog:
     __slots__ = (
         "_flush_lock",
         "_log_dir",
+        "_named",
         "_reads",
         "changes",
         "config",
@@ -149,6 +150,7 @@ class LocalLog:
         "last_flushed_ms",
         "recovery_point",
         "segments",
+        "synced",
         "topic_partition",
         "truncations",
     )
@@ -169,6 +171,9 @@ class LocalLog:
         self.segments = segments
         self.recovery_point = recovery_point
         self.end = next_offset
+        self.synced = LogOffsetMetadata(recovery_point)
+        """The records below this outlast a loss of power. It passes the recovery point, which needs the indexes too."""
+        self._named: LogSegment | None = None  # the newest segment whose directory entry `sync` has covered
         self.changes = UNWATCHED
         """A broker's partition replaces this with its own."""
         self.env = env
@@ -203,6 +208,8 @@ class LocalLog:
         self.end = LogOffsetMetadata(offset, active.base_offset, active.size)
         if self.recovery_point > offset:
             self.recovery_point = offset
+        if self.synced.message_offset >= offset:
+            self.synced = self.end
         self.changes.announce()
 
     # ---- appending
@@ -404,25 +411,39 @@ class LocalLog:
 
     def flush(self, offset: int) -> None:
         """fsync every segment with data between the recovery point and `offset`. Raises `OSError`."""
-        with _MAKING_LOCKS:
-            lock = self._flush_lock = self._flush_lock or TracedLock()
-        with lock:
-            flushed = self.segments.between(self.recovery_point, offset)
+        with self._lock_of_flushes():
             new_name = False
-            for segment in flushed:
-                try:
-                    new_name |= self._timed_flush(segment) and segment.base_offset >= self.recovery_point
-                except FileNotFoundError:
-                    # Retention or a truncation may have removed it meanwhile; then there is nothing to keep.
-                    if self.segments.get(segment.base_offset) is segment:
-                        raise
+            for segment in self.segments.between(self.recovery_point, offset):
+                new_name |= self._timed_flush(segment, segment.flush) and segment.base_offset >= self.recovery_point
             if new_name:
                 fsync_directory(self.directory)
 
-    def _timed_flush(self, segment: LogSegment) -> bool:
+    def sync(self, offset: int) -> None:
+        """`flush` without the indexes, which a recovery rebuilds. Raises `OSError`."""
+        with self._lock_of_flushes():
+            segments = self.segments.between(self.recovery_point, offset)
+            for segment in segments:
+                self._timed_flush(segment, segment.records.flush)
+            if segments and segments[-1] is not self._named:
+                fsync_directory(self.directory)
+                self._named = segments[-1]
+
+    def _lock_of_flushes(self) -> TracedLock:
+        if self._flush_lock is None:
+            with _MAKING_LOCKS:
+                self._flush_lock = self._flush_lock or TracedLock()
+        return self._flush_lock
+
+    def _timed_flush(self, segment: LogSegment, flush: Callable[[], bool]) -> bool:
         clock = self.env.clock
         started = clock.monotonic_ns()
-        wrote = segment.flush()
+        try:
+            wrote = flush()
+        except FileNotFoundError:
+            # Retention or a truncation may have removed it meanwhile; then there is nothing to keep.
+            if self.segments.get(segment.base_offset) is segment:
+                raise
+            return False
         self.env.flush_times.update((clock.monotonic_ns() - started) / 1_000_000)
         return wrote
 

@@ -8,7 +8,7 @@ from odradek.log.partition._leader_appends import MAX_BATCHES_PER_WRITE as MAX_B
 from odradek.log.partition._leader_appends import Append as Append
 from odradek.log.partition._leader_appends import LogAppendInfo as LogAppendInfo
 from odradek.log.partition._leader_appends import MarkerAppend as MarkerAppend
-from odradek.log.partition._leader_appends import Run, flush_run, is_flush_due, write_run
+from odradek.log.partition._leader_appends import Run, is_flush_due, write_run
 from odradek.log.partition.follower_appends import append_as_follower as append_as_follower
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
@@ -43,5 +43,5 @@ def append_group(log: PartitionLog, appends: Sequence[Append], leader_epoch: int
     run = Run.of(appends, origin, log)
     write_run(log, run, run.batches, leader_epoch)
     if is_flush_due(log):
-        flush_run(log, run)
+        log.flush()
     return run.settle()

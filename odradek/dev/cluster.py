@@ -226,6 +226,7 @@ def small_cluster_settings(brokers: int) -> dict[str, str]:
 _ONE_MACHINE = {
     "zookeeper.session.timeout.ms": "6000",
     "controlled.shutdown.retry.backoff.ms": "200",
+    "odradek.default.sync.enable": "false",
     "odradek.isolation.detection.enable": "false",
     "odradek.disk.use.root.blocks": "true",  # its ZooKeeper runs as the same user
 }

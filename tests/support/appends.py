@@ -1,6 +1,6 @@
 """A leader's appends to a log or a partition, made with a `Run` as the broker makes them."""
 
-from odradek.log.partition._leader_appends import Run, flush_run, is_flush_due, write_run
+from odradek.log.partition._leader_appends import Run, is_flush_due, write_run
 from odradek.log.records.validation import AppendOrigin
 
 
@@ -11,7 +11,7 @@ def append_run(log, batches, leader_epoch, origin=AppendOrigin.CLIENT, guards=()
     run.add(enumerate(batches), log)
     write_run(log, run, run.batches, leader_epoch)
     if is_flush_due(log):
-        flush_run(log, run)
+        log.flush()
     return run
 
 

@@ -33,6 +33,9 @@ STOP_TIMEOUT_S = 90.0
 CLOCK = SystemClock()
 # `Cluster.stop` stops all brokers at once: the last ones have nobody to hand their leaderships to.
 SETTINGS = {"controlled.shutdown.retry.backoff.ms": "500"}
+NO_SYNCS = {"odradek.default.sync.enable": "false"}
+"""As in Kafka, a lone broker then commits a record at its append."""
+SYNCS = dict.fromkeys(NO_SYNCS, "true")
 KAFKA4 = {"odradek.initial.features": "kafka4"}
 WITHOUT_KAFKA4 = {"odradek.initial.features": ""}
 _SMALL_INTERNAL_TOPICS = {
@@ -137,10 +140,11 @@ class Broker:
         properties = self.directory / "server.properties"
         # Kafka 3.9 has no share coordinator, and would describe its settings as unknown configs.
         keys = [key for key in self.settings if self.kind != "kafka" or not key.startswith("share.coordinator.")]
-        properties.write_text("".join(f"{key}={self.settings[key]}\n" for key in keys))
+        is_current = (self.kind, self.python, self.tree) == ("odradek", sys.executable, ROOT)
+        written = (NO_SYNCS if is_current else {}) | {key: self.settings[key] for key in keys}
+        properties.write_text("".join(f"{key}={value}\n" for key, value in written.items()))
         name = f"{self.kind} broker {self.broker_id}"
-        is_plain = (self.kind, self.python, self.tree, self.prefix) == ("odradek", sys.executable, ROOT, [])
-        if is_plain and not self.environment and use_template():
+        if is_current and not self.prefix and not self.environment and use_template():
             command = [*ODRADEK, "server", "--config", str(properties)]
             self.process = _Server(name, command, self.log_file, directory=ROOT)
             return

@@ -6,7 +6,7 @@ from contextlib import closing
 
 from odradek.dev.cluster import small_cluster_settings
 from odradek.dev.processes import ODRADEK, ManagedProcess, free_ports, is_listening
-from tests.support.cluster import HOST, SETTINGS, STOP_TIMEOUT_S
+from tests.support.cluster import HOST, NO_SYNCS, SETTINGS, STOP_TIMEOUT_S
 from tests.support.polling import eventually
 
 STEP = 3
@@ -24,6 +24,7 @@ class Machine:
         self.settings = {
             **small_cluster_settings(machines),
             **SETTINGS,
+            **NO_SYNCS,
             "broker.id": broker_id,
             "listeners": f"PLAINTEXT://{self.address}",
             "log.dirs": ",".join(map(str, self.log_dirs)),

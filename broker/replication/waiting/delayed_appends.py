@@ -19,6 +19,7 @@ ReplicatedCallback = Callable[[list[Append], ErrorCode], None]
 """Called with each append exactly once, from any thread, for one or more at a time."""
 
 _LAST_OFFSET = attrgetter("last_offset")
+_NO_TIMEOUT_MS = 2**31 - 1
 
 
 class _Waiter(NamedTuple):
@@ -29,16 +30,21 @@ class _Waiter(NamedTuple):
 
 
 def _waiters_of(run: Run) -> list[Any]:
-    """The written batches with acks=all, in log order."""
+    """The written batches with acks=all, or all of them if the run awaits a flush, in log order."""
     offsets, aside, needs_all_replicas, new = run.offsets, run.aside, run.needs_all_replicas, tuple.__new__
     waiters = [
         new(_Waiter, (offsets[sender] + batch.last_offset_delta, sender))
         for sender, batch in run.batches.items()
-        if needs_all_replicas(sender) and not (aside and run.has_failed(sender))
+        if (needs_all_replicas(sender) or run.awaits_flush) and not (aside and run.has_failed(sender))
     ]
     if aside:  # a repeated batch has the offsets of its first append
         waiters.sort(key=_LAST_OFFSET)
     return waiters
+
+
+def timeout_of(timeout_ms: int, acks: int) -> int:
+    """As in Kafka, the timeout of a request does not apply to acks=1."""
+    return _NO_TIMEOUT_MS if acks == 1 else timeout_ms
 
 
 class DelayedAppends(DelayedOperation):
@@ -55,9 +61,11 @@ class DelayedAppends(DelayedOperation):
         partitions: Partitions,
         metrics: ReplicaMetrics,
         callback: ReplicatedCallback,
+        acks: int = -1,
     ) -> None:
-        """`appends` are in log order."""
-        super().__init__(timeout_ms)
+        """`appends` are in log order. With `acks` 1 they wait only for the sync that `flush.messages` has asked for."""
+        super().__init__(timeout_of(timeout_ms, acks))
+        self._acks = acks
         self._tp = tp
         self._waiting = appends
         self._waiting_lock = threading.Lock()  # the timeout may come during a check
@@ -76,8 +84,12 @@ class DelayedAppends(DelayedOperation):
         try:
             partition = self._partitions.get_or_raise(self._tp)
             log = partition.log
-            count = 1 if log is None else bisect_left(waiting, log.high_watermark, key=_LAST_OFFSET) or 1
-            done, error = partition.has_enough_replicas(waiting[count - 1].last_offset + 1)
+            if self._acks == 1:
+                reached, is_over = 0 if log is None else log.local.synced.message_offset, partition.has_flushed
+            else:
+                reached, is_over = 0 if log is None else log.high_watermark, partition.has_enough_replicas
+            count = bisect_left(waiting, reached, key=_LAST_OFFSET) or 1
+            done, error = is_over(waiting[count - 1].last_offset + 1)
         except ApiError as failure:
             done, error = True, failure.code
         if not done:

@@ -8,7 +8,7 @@ from typing import Any
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import PartitionAppendResult
-from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, _Waiter
+from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, _Waiter, timeout_of
 from odradek.log.partition._leader_appends import Append
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -30,8 +30,10 @@ class DelayedProduce(DelayedOperation):
         partitions: Partitions,
         metrics: ReplicaMetrics,
         callback: ProduceCallback,
+        acks: int = -1,
     ) -> None:
-        super().__init__(timeout_ms)
+        """For `acks` 1, see `DelayedAppends`."""
+        super().__init__(timeout_of(timeout_ms, acks))
         self._results = results
         self._callback = callback
         # One wait for each partition. They are checked and expired from here, and are in no purgatory themselves.
@@ -40,7 +42,7 @@ class DelayedProduce(DelayedOperation):
             if result.error is ErrorCode.NONE:
                 waiters: list[Any] = [_Waiter(result.last_offset, result)]
                 result.error = ErrorCode.REQUEST_TIMED_OUT
-                self._waits.append(DelayedAppends(timeout_ms, tp, waiters, partitions, metrics, _set_error))
+                self._waits.append(DelayedAppends(timeout_ms, tp, waiters, partitions, metrics, _set_error, acks))
 
     def try_complete(self) -> bool:
         self._waits = [wait for wait in self._waits if not wait.release_replicated()]

@@ -29,7 +29,7 @@ _CLIENT: Final = AppendOrigin.CLIENT
 _IS_AHEAD: Final = attrgetter("request.is_ahead")
 
 Waits = list[tuple[Route, list[_Waiter]]]
-"""The written batches with acks=all that the replicas do not have yet, in log order for each partition."""
+"""The written batches that wait for the replicas or for a sync, in log order for each partition."""
 
 
 def is_ready(broker: BrokerContext, produce: Produce) -> bool:
@@ -125,12 +125,13 @@ def finish(broker: BrokerContext, produces: Sequence[Produce], waits: Waits) -> 
             begin_wait(broker, produce)
         respond_to_all(broker, produces)
         return
-    by_timeout: dict[tuple[Route, int], list[Any]] = {}
+    by_timeout: dict[tuple[Route, int, int], list[Any]] = {}
     for route, waiters in waits:
         for waiter in waiters:
             produce = waiter.sender
-            produce.waiting += 1
-            by_timeout.setdefault((route, produce.timeout_ms), []).append(waiter)
+            if produce.acks:
+                produce.waiting += 1
+                by_timeout.setdefault((route, produce.timeout_ms, produce.acks), []).append(waiter)
     done, now_ns = [], produces[0].request.responder.now_ns()
     for produce in produces:
         if produce.waiting or produce.request.is_ahead:
@@ -140,8 +141,8 @@ def finish(broker: BrokerContext, produces: Sequence[Produce], waits: Waits) -> 
         else:
             done.append(produce)
     appender, lock = broker.replica_manager.appender, threading.Lock()
-    for (route, timeout_ms), waiting in by_timeout.items():
-        appender.await_replication(route.tp, waiting, timeout_ms, partial(_on_replicated, broker, lock, route))
+    for (route, timeout_ms, acks), waiting in by_timeout.items():
+        appender.await_replication(route.tp, waiting, timeout_ms, partial(_on_replicated, broker, lock, route), acks)
     respond_to_all(broker, done)
 
 

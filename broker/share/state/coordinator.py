@@ -59,10 +59,6 @@ class ShareCoordinator:
         self._is_blocked = _is_blocked
         """Whether the log directory of a partition does not respond. A write that hangs keeps its shard's lock."""
 
-    def any_partition(self) -> int | None:
-        """One of the partitions of the state topic that this broker serves, if there is any."""
-        return self._ownership.any_partition()
-
     # --- operations ---
 
     def initialize(self, key: ShareKey, state_epoch: int, start_offset: int, on_done: Done) -> None:

@@ -397,7 +397,7 @@ def test_a_drain_refuses_nothing(site):
 def test_a_write_that_was_admitted_before_the_drain_reaches_the_successor(site, path):
     """The event loop stands still with its write, so the drain is ordered first, and a handler is slow to begin it."""
     if path is appending:
-        site.configure("flush.messages", "1")
+        site.patch(produce, "_REQUEST_BYTES", 0)
     site.delay(path, "append", 300)
     site.delay(leader_and_isr, "_take_plan", 100, lambda call, _: call.broker.broker_id == 1)
     order = site.order_election()

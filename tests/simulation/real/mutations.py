@@ -72,7 +72,7 @@ def a_flush_syncs_nothing(patch: Patch) -> None:
     patch.setattr(FileRecords, "flush", lambda self: True)
 
 
-@mutation(Invariant.KEPT_DECISIONS, THREE_BROKERS)  # a single one flushes each record, and opens no window
+@mutation(Invariant.KEPT_DECISIONS, THREE_BROKERS)
 def a_window_outlasts_its_segment(patch: Patch) -> None:
     open_window = LogSegment._open_window
 

@@ -88,7 +88,6 @@ ONE_BROKER = Plan(
     1,
     6_000,
     config={
-        "log.flush.interval.messages": "1",
         "min.insync.replicas": "1",
         "default.replication.factor": "1",
         "offsets.topic.replication.factor": "1",
@@ -96,7 +95,6 @@ ONE_BROKER = Plan(
         "transaction.state.log.min.isr": "1",
     },
 )
-"""Alone it keeps what it acknowledged only if it syncs every record."""
 SHARE_GROUPS = Plan(has_shares=True)
 CHURN = Plan(has_churn=True)
 LOSSES = Plan(has_losses=True)

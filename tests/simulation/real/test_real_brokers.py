@@ -49,7 +49,7 @@ def test_three_brokers_keep_what_they_acknowledged() -> None:
     assert acknowledged(lines) > 100 * len(lines), lines
 
 
-def test_one_broker_that_syncs_every_record_survives_the_loss_of_power() -> None:
+def test_one_broker_survives_the_loss_of_power() -> None:
     lines = simulate(0, sized.count(4), "--brokers", "1").splitlines()
     assert len(lines) == sized.count(4)
     assert acknowledged(lines) > 50 * len(lines), lines

@@ -134,9 +134,8 @@ def test_small_batches_stay_on_the_loop_and_share_a_write(broker, pooled, monkey
         ({}, lambda: empty_records(5_000)),
         ({}, lambda: in_tiny_frames(2_000)),
         ({"compression.type": "zstd", "compression.zstd.level": "19"}, lambda: batch([bytes(20_000)])),
-        ({"flush.messages": "1"}, lambda: batch([b"v"])),
     ],
-    ids=["expands", "rebuilt", "many frames", "compressed slowly", "flushed"],
+    ids=["expands", "rebuilt", "many frames", "compressed slowly"],
 )
 def test_a_costly_batch_goes_to_the_pool_and_its_neighbour_does_not(broker, pooled, configs, records):
     costly = produce_request(new_topic(broker, configs), records())
@@ -275,8 +274,8 @@ def test_a_request_is_acknowledged_when_all_of_its_partitions_are_replicated(bro
     assert results(both) == [(NONE, 0), (ErrorCode.NOT_LEADER_OR_FOLLOWER, 0), (NONE, 0)]
 
 
-@pytest.mark.parametrize(("configs", "is_on_loop"), [({}, True), ({"flush.messages": "1"}, False)])
-def test_a_verified_request_returns_to_the_loop_unless_it_flushes(broker, monkeypatch, configs, is_on_loop):
+@pytest.mark.parametrize("configs", [{}, {"flush.messages": "1"}])
+def test_a_verified_request_returns_to_the_loop(broker, monkeypatch, configs):
     topic, questions, threads, write = new_topic(broker, configs), queue.SimpleQueue(), [], FileRecords.append
     assert results(*send(broker, batch_of(topic))) == [(NONE, 0)]
     monkeypatch.setattr(broker.context.transaction_verifier, "verify", questions.put)
@@ -290,4 +289,4 @@ def test_a_verified_request_returns_to_the_loop_unless_it_flushes(broker, monkey
     verifier.start()
     verifier.join()
     assert results(client) == [(NONE, 1)]
-    assert threads == [threading.get_ident() if is_on_loop else verifier.ident]
+    assert threads == [threading.get_ident()]

@@ -30,6 +30,7 @@ def topic(broker):
     """With one flushed record."""
     name = new_topic(broker, {"flush.messages": "1"})
     assert results(*send(broker, batch_of(name))) == [(NONE, 0)]
+    broker.partition(name).log.flush()
     return name
 
 
@@ -76,27 +77,20 @@ def test_records_that_replace_truncated_ones_are_flushed(broker, topic, monkeypa
     assert partition.log.local.recovery_point == 1
 
 
-def test_an_append_that_is_truncated_before_its_flush_is_not_acknowledged(broker, topic, monkeypatch):
+@pytest.mark.parametrize("acks", [-1, 1])
+def test_an_append_that_is_truncated_before_its_flush_is_not_acknowledged(broker, topic, monkeypatch, acks):
     request = batch_of(topic)
-    request.acks = -1
-    with held(monkeypatch, PartitionLog, "flush") as arrived:
+    request.acks = acks
+    with held(monkeypatch, LocalLog, "sync") as arrived:
         (lost,) = send(broker, request)
         assert arrived.wait(30)
         broker.set_leader(topic, 0, 2, [2])
         broker.partition(topic).truncate_to(1)
         broker.set_leader(topic, 0, 1, [1])
-        assert results(*send(broker, request)) == [(NONE, 1)]
-    assert results(lost) == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)]
-
-
-def test_an_append_whose_log_goes_offline_before_its_flush_is_not_acknowledged(broker, topic, monkeypatch):
-    request = batch_of(topic)
-    request.acks = 1
-    with held(monkeypatch, PartitionLog, "flush") as arrived:
-        (client,) = send(broker, request)
-        assert arrived.wait(30)
-        broker.partition(topic).log.close_handles()
-    assert results(client) == [(ErrorCode.KAFKA_STORAGE_ERROR, -1)]
+        (later,) = send(broker, request)
+        assert not later.has_response
+    assert results(later) == [(NONE, 1)]
+    assert results(lost) == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, 1)]
 
 
 def test_an_append_whose_log_moves_before_its_flush_is_committed(tmp_path, monkeypatch):
@@ -106,8 +100,8 @@ def test_an_append_whose_log_moves_before_its_flush_is_committed(tmp_path, monke
         partition, logs = broker.partition(topic), broker.context.replica_manager.log_manager
         (other,) = set(directories) - {partition.log.parent_dir}
         request = batch_of(topic)
-        request.acks, request.timeout_ms = -1, 1_000
-        with held(monkeypatch, PartitionLog, "flush") as arrived:
+        request.acks, request.timeout_ms = -1, 30_000
+        with held(monkeypatch, PartitionLog, "sync") as arrived:
             (client,) = send(broker, request)
             assert arrived.wait(30)
             logs.moves.prefer(partition.topic_partition, other)

@@ -35,6 +35,7 @@ class Environment:
     """What a partition is given: a log of its own, and the answers of others as a test sets them."""
 
     broker_id = 1
+    machine = frozenset({1})
     lag_time_max_ms = LAG_MS
 
     def __init__(self, directory: Path, min_isr: int = 1) -> None:
