@@ -81,6 +81,10 @@ class Cell:
         return 3 if self.secured or self.replicas == 3 else 1
 
     @property
+    def is_lone_write(self) -> bool:
+        return self.brokers == 1 and self.kind != "catchup"
+
+    @property
     def unit(self) -> str:
         return "MB/s" if self.kind == "catchup" else "requests/s"
 

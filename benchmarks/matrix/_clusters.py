@@ -29,7 +29,7 @@ from odradek.network.protocol.messages.create_acls import AclCreation, CreateAcl
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
 from tests.reference.kafka import ReferenceUnavailableError, libraries
 from tests.support.certificates import Authority, of_listener, server_settings
-from tests.support.cluster import Cluster, Kind
+from tests.support.cluster import NO_SYNCS, SYNCS, Cluster, Kind
 from tests.support.paths import ROOT
 from tests.support.zookeeper_servers import zookeeper_server
 
@@ -40,9 +40,10 @@ SETTINGS = {
     "socket.send.buffer.bytes": "-1",
     "socket.receive.buffer.bytes": "-1",
     "replica.socket.receive.buffer.bytes": "-1",
+    **NO_SYNCS,
 }
-"""Deleted topics leave the disk at once, the sessions of earlier cells displace no new ones, and the kernel sizes the
-socket buffers."""
+"""Deleted topics leave the disk at once, the sessions of earlier cells displace no new ones, the kernel sizes the
+socket buffers, and neither side syncs."""
 SECURITY = {
     "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
     "super.users": "User:ANONYMOUS",
@@ -78,6 +79,12 @@ ODRADEK = Variant("odradek")
 PURE = Variant("pure", environment={"ODRADEK_NO_EXTENSIONS": "1"})
 CORES = Variant("cores", processes=usable_cores())
 KAFKA = Variant("kafka", "kafka")
+
+
+def with_syncs(variant: Variant) -> Variant:
+    """Odradek's default, or the setting with which Kafka survives a loss of power too."""
+    settings = {"log.flush.interval.messages": "1"} if variant.kind == "kafka" else SYNCS
+    return replace(variant, settings={**settings, **variant.settings})
 
 
 def with_heap(kafka: Variant, heap_mb: int) -> Variant:

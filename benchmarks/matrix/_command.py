@@ -1,6 +1,7 @@
 """Odradek beside Apache Kafka on a matrix of realistic workloads. docs/development/microbenchmarks.md has the method.
 
     python -m benchmarks.matrix                          the fixed cells, about 10 minutes
+    python -m benchmarks.matrix --synced                 one broker's writes: the default beside flush.messages=1
     python -m benchmarks.matrix --seed 7 --cells 10      other cells, about eight minutes
     python -m benchmarks.matrix --tree ../previous       another source tree as a further target
     python -m benchmarks.matrix --kafka-heap 128         Kafka with a smaller heap as a further target
@@ -10,6 +11,7 @@
 
 The targets are `odradek`, `pure` (Odradek with ODRADEK_NO_EXTENSIONS=1) and `kafka`. The brokers' process ids are
 printed before each cell, and its figures after it. The result files are rewritten after every cell.
+Without `--synced`, neither side syncs its logs.
 """
 
 from __future__ import annotations
@@ -25,7 +27,18 @@ from pathlib import Path
 
 from benchmarks.matrix import _cores
 from benchmarks.matrix._cells import FIXED, Cell, drawn, selected
-from benchmarks.matrix._clusters import CORES, KAFKA, ODRADEK, PURE, Target, Variant, available, targets_of, with_heap
+from benchmarks.matrix._clusters import (
+    CORES,
+    KAFKA,
+    ODRADEK,
+    PURE,
+    Target,
+    Variant,
+    available,
+    targets_of,
+    with_heap,
+    with_syncs,
+)
 from benchmarks.matrix._measure import STEP_LIMIT_S, Matrix, Plan, limited
 from benchmarks.matrix._report import cell_lines, summary, summary_lines, tables, targets_in
 from benchmarks.raw_comparison import compare
@@ -108,6 +121,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     add = parser.add_argument
     add("--only", default="", help="comma-separated: names of any cells, or parts of the names that --list shows")
+    add("--synced", action="store_true", help="only one broker's writes, synced: in Kafka by flush.messages=1")
     add("--seed", type=int, help="draw cells from this seed instead of the fixed ones")
     add("--cells", type=_positive, help="how many cells to draw (10)")
     add("--list", action="store_true", help="print the names of the cells and exit")
@@ -146,10 +160,12 @@ def _plan(options: argparse.Namespace) -> Plan:
 def _cells(options: argparse.Namespace) -> list[Cell]:
     if options.cells and (options.seed is None or options.cells > MAX_DRAWN):
         raise ValueError(f"--cells needs --seed, and is at most {MAX_DRAWN}")
-    if options.docs and (options.quick or not options.cores):
-        raise ValueError("--docs needs --cores, and cannot be combined with --quick")
+    if options.docs and (options.quick or options.synced or not options.cores):
+        raise ValueError("--docs needs --cores, and cannot be combined with --quick or --synced")
     fixed = _cores.CELLS.get(options.cores, FIXED)
     cells = selected(fixed if options.seed is None else drawn(options.seed, options.cells or 10), options.only)
+    if options.synced and not (cells := [cell for cell in cells if cell.is_lone_write]):
+        raise ValueError("--synced needs a cell that writes to one broker")
     if options.cores and any(cell.brokers > 1 for cell in cells):
         raise ValueError("--cores measures one machine, and so no cell with TLS or three replicas")
     return cells
@@ -213,6 +229,8 @@ def main() -> None:
         variants = variants_of(options)
         if options.cores:
             variants = [CORES, *(each for each in variants if each is not PURE)]
+        if options.synced:
+            variants = list(map(with_syncs, variants))
     except ValueError as error:
         parser.error(str(error))
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the brokers are stopped

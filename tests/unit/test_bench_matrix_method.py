@@ -58,6 +58,7 @@ def test_cells_are_selected_by_name_or_by_a_part_of_it():
         ("--only tail-none-1x1-c1", "have groups"),
         ("--only produce-none-50x2000-c1", "at most 4000 records"),
         ("--cells 3", "needs --seed"),
+        ("--synced --only rf3,catchup", "writes to one broker"),
         ("--rounds 0", "not a positive integer"),
         ("--seconds -1", "a number of seconds"),
         ("--targets pulsar", "no such target"),
