@@ -80,7 +80,7 @@ class Program:
             stem = os.path.join(self._directory, new_token())
             run = Run(options, stem, "" if is_awaited else str(ended), self._forget)
             self._runs.add(run)
-            self.sigterm.intercept()
+            self.sigterm.arm()
         return run
 
     def exit(self) -> None:
@@ -95,7 +95,7 @@ class Program:
             self._remove_directory()
             # A container's first process would ignore the signal, and go on writing until SIGKILL comes.
             if os.getpid() != 1:
-                self.sigterm.release()
+                self.sigterm.disarm()
 
     def _end(self, limit_ms: int) -> None:
         clock = SystemClock()

@@ -1,28 +1,22 @@
 """Delays the default action of SIGTERM until a function has run.
 
-`signal.signal` works only in the main thread, whereas a write in `foreachBatch` starts in another. `faulthandler`
-works in any: its handler writes to a pipe, which wakes a thread. To the module `signal`, the action stays the default,
-so a program can install its own handler at any time.
-
-This has two costs, so the caller releases the signal as soon as it can. The woken thread needs the GIL. And the handler
-reads all threads' stacks without a lock, which can crash the process if one of them is busy. With `all_threads=False`,
-it would write nothing in a thread of a C library, and the signal would be lost.
+A handler in Python needs the GIL, so it would keep a busy process from ending, and `signal.signal` works only in the
+main thread, whereas a write in `foreachBatch` starts in another. So the handler is installed once, and `PyOS_setsig`,
+which works in any thread, switches between it and the default action.
 """
 
 from __future__ import annotations
 
 import ctypes
-import faulthandler
-import io
 import os
+import queue
 import signal
+import sys
 import threading
-import time
-import weakref
 from collections.abc import Callable
 
-_DUMP_S = 0.05
-"""The woken thread keeps still until the handler has read the stacks."""
+_DEFAULT = None
+"""The address of the default action, as `ctypes` has it."""
 
 
 class Sigterm:
@@ -30,53 +24,59 @@ class Sigterm:
 
     def __init__(self, before_end: Callable[[], None]) -> None:
         self._before_end = before_end
-        self._lock = threading.Lock()
-        self._ending = threading.Lock()
-        self._pipe: tuple[int, int] | None = None
-        self._handler: int | None = None
-        self._file: Callable[[], object] = lambda: None
-        """Only `faulthandler` keeps this file, so it vanishes when the program registers the signal there itself."""
+        self._armed: int | None = None
+        """The address of the interpreter's function that calls `_handle`."""
+        self._signals: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._is_ending = False
+        """Lock-free: only the handler sets it, and nothing clears it."""
+        self._has_survived = threading.Event()
         self._masks: dict[int, set[int | signal.Signals]] = {}
-        self._owner = os.getpid()
 
-    def intercept(self) -> None:
-        """Does nothing unless the signal has its default action."""
-        with self._lock:
-            if not hasattr(faulthandler, "register") or _current_handler() is not None or self._ending.locked():
-                return
-            if self._pipe is None:
-                self._pipe = os.pipe()
-                os.set_blocking(self._pipe[1], False)
-                os.register_at_fork(before=self._block, after_in_parent=self._unblock, after_in_child=self._leave)
-                threading.Thread(target=self._await, args=self._pipe[:1], name="odradek-sigterm", daemon=True).start()
-            faulthandler.unregister(signal.SIGTERM)  # it takes itself for installed after a program's handler has gone
-            file = io.FileIO(self._pipe[1], "w", closefd=False)
-            faulthandler.register(signal.SIGTERM, file)
-            self._handler, self._file = _current_handler(), weakref.ref(file)
+    def install(self) -> None:
+        """Does nothing outside the main thread, or unless the signal has its default action, which it keeps for now."""
+        if sys.platform == "win32" or threading.current_thread() is not threading.main_thread():
+            return
+        if self._is_installed() or _action() is not _DEFAULT:
+            return
+        if self._armed is None:
+            os.register_at_fork(before=self._block, after_in_parent=self._unblock, after_in_child=self._leave)
+            threading.Thread(target=self._await, name="odradek-sigterm", daemon=True).start()
+        signal.signal(signal.SIGTERM, self._handle)
+        self._armed = _set_action(_DEFAULT)
 
-    def release(self) -> None:
-        """Restore the default action, unless the program has since installed a handler."""
-        if self._file() is not None and _current_handler() == self._handler:
-            faulthandler.unregister(signal.SIGTERM)
+    def arm(self) -> None:
+        """Like `disarm`, it works in any thread, and leaves a handler that the program has installed since."""
+        if self._is_installed() and _action() is _DEFAULT and not self._is_ending:
+            _set_action(self._armed)
+
+    def disarm(self) -> None:
+        if self._is_installed() and _action() == self._armed:
+            _set_action(_DEFAULT)
 
     def hold(self) -> None:
         """After the signal, keep the calling thread from going on with the program."""
-        if os.getpid() == self._owner:
-            with self._ending:
-                pass
+        if self._is_ending:
+            self._has_survived.wait()
 
-    def _await(self, pipe: int) -> None:
-        while os.read(pipe, 1 << 20):
-            time.sleep(_DUMP_S)
-            with self._ending:
-                self.release()  # so a second signal ends the process at once
-                try:
-                    self._before_end()
-                finally:
-                    os.kill(os.getpid(), signal.SIGTERM)  # a container's first process survives this
+    def _is_installed(self) -> bool:
+        return signal.getsignal(signal.SIGTERM) == self._handle
+
+    def _handle(self, *_: object) -> None:
+        """It takes no lock, since the main thread may hold any. A second signal ends the process at once."""
+        _set_action(_DEFAULT)
+        self._is_ending = True
+        self._signals.put(None)
+
+    def _await(self) -> None:
+        self._signals.get()
+        try:
+            self._before_end()
+        finally:
+            os.kill(os.getpid(), signal.SIGTERM)  # a container's first process survives this
+            self._has_survived.set()
 
     def _block(self) -> None:
-        """A signal for a new child must not reach the parent's pipe."""
+        """A new child would forget a signal that it catches before it has the default action again."""
         self._masks[threading.get_ident()] = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 
     def _unblock(self) -> None:
@@ -84,12 +84,20 @@ class Sigterm:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
     def _leave(self) -> None:
-        self.release()
+        if self._is_installed() and _action() in (self._armed, _DEFAULT):
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)
         self._unblock()
 
 
-def _current_handler() -> int | None:
-    """Its address, or None for the default action. `signal.getsignal` misses the handlers that C code has installed."""
+def _action() -> int | None:
+    """The handler's address. `signal.getsignal` misses what C code has installed."""
     getsig = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.c_int)(("PyOS_getsig", ctypes.pythonapi))
     address: int | None = getsig(signal.SIGTERM)
     return address
+
+
+def _set_action(address: int | None) -> int | None:
+    """Returns the previous one."""
+    setsig = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.c_int, ctypes.c_void_p)(("PyOS_setsig", ctypes.pythonapi))
+    previous: int | None = setsig(signal.SIGTERM, address)
+    return previous

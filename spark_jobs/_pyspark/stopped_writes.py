@@ -12,7 +12,7 @@ import functools
 import os
 import threading
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pyspark.errors import StreamingQueryException
 from pyspark.sql.readwriter import DataFrameWriter
@@ -21,10 +21,8 @@ from pyspark.sql.streaming.readwriter import DataStreamWriter
 
 from odradek.spark_jobs._pyspark.builders import FORMAT, Builder
 from odradek.spark_jobs._pyspark.patching import Call, Patch
+from odradek.spark_jobs._pyspark.program import Program, Run
 from odradek.spark_jobs._writing.runs import SPECULATION, is_speculative, warn_of_speculation
-
-if TYPE_CHECKING:
-    from odradek.spark_jobs._pyspark.program import Program, Run
 
 _PATCH = Patch("stopped writes", "A query that is stopped, or a program that ends, may leave transactions open.")
 _DELIVERY = "odradek.delivery"
@@ -33,9 +31,18 @@ _programs: dict[int, Program] = {}
 _warn_once_of_speculation = functools.cache(warn_of_speculation)
 
 
-@functools.cache
 def abort_stopped_writes() -> None:
-    """Apply to the classic PySpark writers of this process."""
+    """Apply to the classic PySpark writers of this process. Only the main thread can take over SIGTERM."""
+    _patch_writers()
+    _program().sigterm.install()
+
+
+def _program() -> Program:
+    return _programs.setdefault(os.getpid(), Program())
+
+
+@functools.cache
+def _patch_writers() -> None:
     _PATCH.wrap(DataFrameWriter, "save", _watched_batch)
     _PATCH.wrap(DataStreamWriter, "start", _watched_stream)
     _PATCH.wrap(StreamingQuery, "awaitTermination", _held)
@@ -85,11 +92,9 @@ def _begin(call: Call) -> Run | None:
         return None
     from pyspark import SparkFiles
 
-    from odradek.spark_jobs._pyspark.program import Program
-
     if is_speculative(writer.python._spark.sparkContext.getConf().get(SPECULATION)):
         _warn_once_of_speculation()
-    run = _programs.setdefault(os.getpid(), Program()).begin(writer.all_options(), SparkFiles.getRootDirectory())
+    run = _program().begin(writer.all_options(), SparkFiles.getRootDirectory())
     writer.python.options(**run.internal_options)
     return run
 

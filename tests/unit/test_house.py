@@ -166,7 +166,7 @@ SOURCES = {
     "broker/metrics.py": 1,
 }
 
-CLOCK = {"broker/console/records/_budget.py": 1, "spark_jobs/_pyspark/sigterm.py": 1, "timer/clock.py": 4}
+CLOCK = {"broker/console/records/_budget.py": 1, "timer/clock.py": 4}
 
 USES = {"clock": CLOCK, "thread": THREADS, "chance": CHANCE, "source of chance": SOURCES}
 

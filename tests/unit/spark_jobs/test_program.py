@@ -12,7 +12,7 @@ from odradek.spark_jobs._writing.unfinished import ProgramEndedError, Unfinished
 from tests.support.cluster import python_environment
 
 SIGTERM = """
-import faulthandler, multiprocessing, os, signal, sys, threading, time
+import ctypes, faulthandler, multiprocessing, os, signal, sys, threading, time
 from odradek.spark_jobs._pyspark.sigterm import Sigterm
 
 def say(text):
@@ -26,6 +26,14 @@ def own(*_):
     say("own")
     sys.exit(0)
 
+def intercept():
+    sigterm.install()
+    sigterm.arm()
+
+def in_thread(function):
+    (thread := threading.Thread(target=function)).start()
+    thread.join()
+
 sigterm = Sigterm(lambda: say("aborted"))
 """
 WRITES = """
@@ -37,6 +45,7 @@ def abort(_, tokens):
     os.write(1, b"aborted ")
 
 program.abort_write, writes = abort, program.Program()
+writes.sigterm.install()
 
 def write(seconds):
     run = writes.begin({"kafka.bootstrap.servers": "127.0.0.1:1"}, os.environ["TMPDIR"])
@@ -59,11 +68,12 @@ def run(tmp_path):
 @pytest.mark.parametrize(
     "text",
     [
-        "sigterm.intercept(); sigterm.intercept()",
-        "(thread := threading.Thread(target=sigterm.intercept)).start(); thread.join()",
-        "sigterm.intercept(); signal.signal(15, signal.signal(15, own)); sigterm.intercept()",
+        "intercept(); intercept()",
+        "sigterm.install(); in_thread(sigterm.arm)",
+        "intercept(); signal.signal(15, signal.signal(15, own)); intercept()",
+        "intercept(); before = signal.signal(15, lambda *arguments: before(*arguments))",
     ],
-    ids=["main thread", "another thread", "after a passing handler"],
+    ids=["main thread", "another thread", "after a passing handler", "called by a later handler"],
 )
 def test_the_signal_is_raised_again(run, text):
     assert run(SIGTERM, f"{text}; terminate()") == (-signal.SIGTERM, ["aborted"], "")
@@ -72,8 +82,8 @@ def test_the_signal_is_raised_again(run, text):
 @pytest.mark.parametrize(
     "text",
     [
-        "signal.signal(15, own); sigterm.intercept()",
-        "sigterm.intercept(); assert signal.signal(15, own) is signal.SIG_DFL; sigterm.intercept()",
+        "signal.signal(15, own); intercept()",
+        "intercept(); signal.signal(15, own); sigterm.disarm(); intercept()",
     ],
     ids=["before", "after"],
 )
@@ -81,8 +91,31 @@ def test_a_programs_own_handler_is_the_only_one(run, text):
     assert run(SIGTERM, f"{text}; terminate()") == (0, ["own"], "")
 
 
+def test_only_the_main_thread_installs_the_handler(run):
+    assert run(SIGTERM, "in_thread(intercept); terminate()") == (-signal.SIGTERM, [], "")
+
+
+def test_without_a_write_the_signal_needs_no_gil(run):
+    text = "sigterm.install(); libc = ctypes.PyDLL(None); libc.kill(os.getpid(), 15); libc._exit(0)"
+    assert run(SIGTERM, text) == (-signal.SIGTERM, [], "")
+
+
+def test_busy_threads_neither_crash_the_process_nor_prevent_the_abort(run):
+    text = """
+        def compute(depth):
+            return depth and sum(compute(depth - 1) for _ in range(2))
+
+        intercept()
+        assert not faulthandler.unregister(15)  # its handler reads the frames of running threads
+        for _ in range(3):
+            threading.Thread(target=compute, args=(60,), daemon=True).start()
+        terminate()
+    """
+    assert run(SIGTERM, text) == (-signal.SIGTERM, ["aborted"], "")
+
+
 def test_a_handler_of_c_code_is_left_alone(run):
-    code, said, errors = run(SIGTERM, "faulthandler.register(15, chain=True); sigterm.intercept(); terminate()")
+    code, said, errors = run(SIGTERM, "faulthandler.register(15, chain=True); intercept(); terminate()")
     assert (code, said, "in terminate" in errors) == (-signal.SIGTERM, [], True)
 
 
@@ -93,11 +126,11 @@ def test_a_handler_of_c_code_is_left_alone(run):
 )
 def test_a_later_handler_survives_a_fork_and_the_release(run, install, outcome):
     text = f"""
-        sigterm.intercept()
+        intercept()
         {install}
         if os.fork():
             sys.exit(os.waitstatus_to_exitcode(os.wait()[1]))
-        sigterm.release()
+        sigterm.disarm()
         signal.raise_signal(15)
         say("alive")
     """
@@ -107,7 +140,7 @@ def test_a_later_handler_survives_a_fork_and_the_release(run, install, outcome):
 
 def test_a_forked_child_ends_at_once_and_alone(run):
     text = """
-        sigterm.intercept()
+        intercept()
         for _ in range(20):
             child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(30,))
             child.start()
