@@ -7,6 +7,7 @@ and ``encode_column`` are their forms as column expressions.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from odradek.spark_jobs.schemas._expressions import decode_column, encode_column
@@ -173,10 +174,13 @@ def _letter_options(mode: str, dead_letter: Mapping[str, str] | None) -> WriteOp
         raise ValueError(
             "dead_letter (the sink options) and mode='dead-letter' must be used together; set both arguments or neither"
         )
-    options = None if dead_letter is None else WriteOptions.parse(dead_letter)
-    if options is not None and options.topic is None:
+    if dead_letter is None:
+        return None
+    options = WriteOptions.parse(dead_letter)
+    if options.topic is None:
         raise ValueError("dead_letter needs the option 'topic'")
-    return options
+    # These may be the options of the query's own sink. No driver would commit a letter, and it has no timestamp.
+    return replace(options, effectively_once=False, include_timestamp=False)
 
 
 def _result_names(frame: DataFrame, column: str, target: str) -> list[str]:
