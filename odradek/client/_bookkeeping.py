@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-_MARKER = r'\{"records": \d+, "checksum": \d+, "tasks": (\d+|\{"topic": "[^"]*"\})\}'
+_MARKER = r'\{"records": \d+, "checksum": \d+, "tasks": (\d+|\{"topic": [^}]*\})\}'
 _CLAIM = r'\{"token": "[^"]*", "producer": \[\d+, \d+\]\}'
 _EITHER = re.compile(f"{_MARKER}|{_CLAIM}")
 

@@ -7,7 +7,7 @@ that was being committed, and refuses the predecessors from then on.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
@@ -60,7 +60,7 @@ class TransactionFencedError(TransactionError):
 
 
 class Transaction:
-    """``begin``, ``enlist`` partitions before anything is sent to them, ``commit_offset``, ``end``. Not thread-safe."""
+    """``begin``, ``enlist`` partitions before anything is sent to them, `commit_offsets`, `end`. Not thread-safe."""
 
     def __init__(self, client: ClusterClient, clock: Clock, transactional_id: str, max_block_ms: int) -> None:
         self.transactional_id = transactional_id
@@ -112,8 +112,8 @@ class Transaction:
         )
         self._enlisted.update(new)
 
-    def commit_offset(self, group: str, partition: Partition, offset: int, metadata: str) -> None:
-        """An offset of a consumer group that is committed with the transaction, or not at all."""
+    def commit_offsets(self, group: str, offsets: Mapping[Partition, tuple[int, str]]) -> None:
+        """Offsets of a consumer group, each with its metadata, that are committed only with the transaction."""
         ids: dict[str, Any] = {
             "transactional_id": self.transactional_id,
             "producer_id": self.producer_id,
@@ -121,10 +121,14 @@ class Transaction:
             "group_id": group,
         }
         self._ask(AddOffsetsToTxnRequest(**ids), lambda found: {found.error_code})
-        entry = TxnOffsetCommitRequestPartition(
-            partition_index=partition[1], committed_offset=offset, committed_metadata=metadata
-        )
-        topics = [TxnOffsetCommitRequestTopic(name=partition[0], partitions=[entry])]
+        entries: dict[str, list[TxnOffsetCommitRequestPartition]] = {}
+        for (topic, number), (offset, text) in offsets.items():
+            entries.setdefault(topic, []).append(
+                TxnOffsetCommitRequestPartition(
+                    partition_index=number, committed_offset=offset, committed_metadata=text
+                )
+            )
+        topics = [TxnOffsetCommitRequestTopic(name=name, partitions=each) for name, each in entries.items()]
         self._ask(
             TxnOffsetCommitRequest(**ids, generation_id=-1, topics=topics),
             lambda found: {each.error_code for topic in found.topics for each in topic.partitions},

@@ -19,7 +19,7 @@ from odradek.timer.clock import SystemClock
 def abort_write(options: WriteOptions, tokens: Collection[str], reported: Sequence[once.Prepared] = ()) -> None:
     """Abort the transactions that tasks have reported or claimed. Warns if some may stay open."""
     clock = SystemClock()
-    names = [each.place.transactional_id for each in reported if each.topic is not None]
+    names = [each.place.transactional_id for each in reported if each.sent]
     try:
         with options.client.open(options.bootstrap_servers, options.client_id, options.security, clock) as client:
             if not can_abort(client, names):

@@ -18,7 +18,7 @@ import functools
 import json
 import logging
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 from odradek.client._open_transactions import open_transactions
@@ -107,9 +107,9 @@ class ClaimedTransaction(Transaction):
         with self._leased():
             super().enlist(wanted)
 
-    def commit_offset(self, group: str, partition: Partition, offset: int, metadata: str) -> None:
+    def commit_offsets(self, group: str, offsets: Mapping[Partition, tuple[int, str]]) -> None:
         with self._leased():
-            super().commit_offset(group, partition, offset, metadata)
+            super().commit_offsets(group, offsets)
 
     @contextlib.contextmanager
     def _leased(self) -> Iterator[None]:

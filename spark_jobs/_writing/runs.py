@@ -6,7 +6,7 @@ import contextlib
 import json
 import logging
 import re
-from typing import Any
+from typing import Any, NamedTuple
 
 from odradek.spark_jobs._settings.scratch import scratch_file
 
@@ -16,6 +16,7 @@ BESIDE_STREAM = "odradek.beside.stream"
 """The local property that a patched writer sets while any stream of the application is active."""
 SPECULATION = "spark.speculation"
 _CONNECT_SESSION = re.compile(r"_Session_([0-9a-f-]+)")
+_UUID = re.compile(r"[0-9a-f-]{36}")
 
 
 def run_of(context: Any) -> str | None:
@@ -24,18 +25,31 @@ def run_of(context: Any) -> str | None:
     return context.getLocalProperty("spark.jobGroup.id") or (session[1] if session else None)
 
 
-def is_first_batch(servers: str, write: str, run: str | None, batch: int) -> bool:
-    """On the driver: note a committed batch, and tell whether it begins a run. In doubt, it does."""
-    file = scratch_file("run", servers, write)
-    if file is None:
-        return True
-    is_later = False
+def is_query_run(run: str | None) -> bool:
+    """Whether a streaming query's job group is still the id of its run, and not a name that the program has set."""
+    return bool(_UUID.fullmatch(run or ""))
+
+
+class Commit(NamedTuple):
+    """A write that this application's driver has committed, or has found to be a replay."""
+
+    run: str | None
+    batch: int
+    tokens: list[str]
+
+
+def last_commit(servers: str, write: str) -> Commit | None:
+    """On the driver. None in doubt."""
     with contextlib.suppress(OSError, ValueError):
-        last_run, last_batch = json.loads(file.read_text())
-        is_later = last_run == run and last_batch < batch
+        if (file := scratch_file("run", servers, write)) is not None:
+            return Commit(*json.loads(file.read_text()))
+    return None
+
+
+def note_commit(servers: str, write: str, commit: Commit) -> None:
     with contextlib.suppress(OSError):
-        file.write_text(json.dumps([run, batch]))
-    return not is_later
+        if (file := scratch_file("run", servers, write)) is not None:
+            file.write_text(json.dumps(commit))
 
 
 def is_speculative(setting: str | None) -> bool:

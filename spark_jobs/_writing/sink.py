@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -30,10 +30,11 @@ from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs._writing import effectively_once as once
 from odradek.spark_jobs._writing.aborting import abort_earlier_run, abort_write
 from odradek.spark_jobs._writing.columns import check_rows
-from odradek.spark_jobs._writing.effectively_once import Marker, Place, Prepared
 from odradek.spark_jobs._writing.outages import can_abort, greet, look_up, warn_of_open_transactions
 from odradek.spark_jobs._writing.producer import Producer, _ContinuingProducer
-from odradek.spark_jobs._writing.runs import is_first_batch, warn_of_speculation_in_task
+from odradek.spark_jobs._writing.replays import OWN_ID_CURE, Place, Prepared, ReplayError
+from odradek.spark_jobs._writing.runs import Commit, last_commit, note_commit, warn_of_speculation_in_task
+from odradek.spark_jobs._writing.tally import Tallies, columns_of, rows_by_topic
 from odradek.spark_jobs._writing.unfinished import ENDED_OPTION, RECORD_OPTION, Unfinished, new_token
 from odradek.spark_jobs.compat import DataSourceArrowWriter, DataSourceStreamArrowWriter, WriterCommitMessage
 from odradek.spark_jobs.encode import records as enc
@@ -91,21 +92,31 @@ class _Write:
 
     def commit(self, messages: list[WriterCommitMessage | None]) -> None:
         prepared, tokens = _reported(messages)
-        if any(each.topic is not None for each in prepared):
-            Contact(self._options.bootstrap_servers).set()  # the tasks have reached it
-            with _client(self._options) as client:
-                look_up(self._options, client)
-                once.commit(client, SystemClock(), self._options, prepared)
-        self._unfinished.remove(tokens)
         if prepared:
-            self._end_earlier_run(prepared[0].place, len(prepared))
+            self._commit(prepared, tokens)
         freeze_imports()
 
-    def _end_earlier_run(self, place: Place, tasks: int) -> None:
-        """This follows the commit, which fails in a run that a newer one has replaced."""
-        if is_first_batch(self._options.bootstrap_servers, place.write, place.run, place.batch):
-            with _client(self._options) as client:
-                abort_earlier_run(client, place.write, tasks)
+    def _commit(self, prepared: list[Prepared], tokens: set[str]) -> None:
+        options, place = self._options, prepared[0].place
+        last, this = last_commit(options.bootstrap_servers, place.write), Commit(place.run, place.batch, sorted(tokens))
+        is_second = last is not None and last != this and (last.run, last.batch) == (place.run, place.batch)
+        if is_second and place.is_in_function and not options.compare_rows:
+            abort_write(options, (), prepared)
+            raise ReplayError(
+                f"{place.batch_name} was already written in this run of the query, so these rows are no replay; "
+                f"{OWN_ID_CURE}"
+            )
+        if any(each.rows or each.committed for each in prepared):
+            Contact(options.bootstrap_servers).set()  # the tasks have reached it
+            with _client(options) as client:
+                look_up(options, client)
+                once.commit(client, SystemClock(), options, prepared)
+        self._unfinished.remove(tokens)
+        note_commit(options.bootstrap_servers, place.write, this)
+        # This follows the commit, which fails in a run that a newer one has replaced.
+        if last is None or last.run != place.run or last.batch >= place.batch:
+            with _client(options) as client:
+                abort_earlier_run(client, place.write, len(prepared))
 
     def abort(self, messages: list[WriterCommitMessage | None], token: str | None) -> None:
         """`token` is that of the tasks' writer, if it is known."""
@@ -176,7 +187,10 @@ def write_batches(
         look_up(options, client)
         producer = _ContinuingProducer(options, client, clock)
         with contextlib.closing(producer):
-            _send_all(options, producer, itertools.chain([first], batches), clock, lambda _: None)
+            spread = _Spread(options, producer)
+            for table in _gathered(itertools.chain([first], batches)):
+                spread.send(table, clock.wall_ms())
+            producer.flush()
     return Written(producer.sent_records, producer.sent_bytes)
 
 
@@ -188,44 +202,29 @@ def write_once(
     batches: Iterator[pa.RecordBatch],
     token: str | None = None,
 ) -> Written:
-    """The rows in a transaction that the driver commits, or nothing if they were committed before."""
-    transaction, marker = once.begin(client, clock, options, place, token)
-    rows = once.Rows(options.topic)
-    if marker is not None and marker.batch == place.batch:
-        for table in _gathered(batches):
-            rows.add(table)
-        rows.check(marker, place, content=options.compare_rows)
-        return Written(0, 0, Prepared(place), token)
+    """The rows in a transaction that the driver commits, except those for topics that have this batch already."""
+    begun = once.begin(client, clock, options, place, token)
+    transaction, tallies = begun.transaction, Tallies(options.topic)
     producer = Producer(options, client, clock, transaction)
     try:
         with contextlib.closing(producer):
-            _send_all(options, producer, batches, clock, rows.add)
-        if not producer.topics:
-            return Written(0, 0, Prepared(place), token)
-        (topic, *_) = producer.topics
-        written = Marker(place.batch, topic, rows.records, rows.checksum, topic_option=options.topic or "")
-        once.mark(client, transaction, marker, written)
+            spread = _Spread(options, producer)
+            for table in _gathered(batches):
+                topics = rows_by_topic(table, options.topic)
+                tallies.add(table, topics)
+                if new := {name: rows for name, rows in topics.items() if not begun.has_committed(name)}:
+                    spread.send(table, clock.wall_ms(), new)
+            producer.flush()
+        ids = transaction.producer_id, transaction.producer_epoch
+        prepared = Prepared(place, *ids, tuple(producer.topics), tallies.by_topic, begun.committed)
+        if prepared.sent:
+            once.mark(client, clock, options, begun, prepared)
     except BaseException:
         if not transaction.is_empty and can_abort(client, [place.transactional_id]):
             with contextlib.suppress(TransactionError, ApiError, OSError):
                 transaction.end(committed=False)
         raise
-    prepared = Prepared(place, transaction.producer_id, transaction.producer_epoch, topic)
     return Written(producer.sent_records, producer.sent_bytes, prepared, token)
-
-
-def _send_all(
-    options: WriteOptions,
-    producer: Producer,
-    batches: Iterator[pa.RecordBatch],
-    clock: Clock,
-    note: Callable[[pa.RecordBatch], None],
-) -> None:
-    spread = _Spread(options, producer)
-    for table in _gathered(batches):
-        note(table)
-        spread.send(table, clock.wall_ms())
-    producer.flush()
 
 
 def _client(options: WriteOptions) -> contextlib.AbstractContextManager[ClusterClient]:
@@ -262,12 +261,12 @@ class _Spread:
         self._producer = producer
         self._turn = SystemChance().randrange(1 << 30)
 
-    def send(self, table: pa.RecordBatch, now_ms: int) -> None:
-        """Encode and queue all rows. Raises RowError for a row that can't be sent."""
-        by_name = {name.lower(): table.column(index) for index, name in enumerate(table.schema.names)}
+    def send(self, table: pa.RecordBatch, now_ms: int, topics: Mapping[str, Int64s] | None = None) -> None:
+        """Encode and queue all rows, or these of each topic. Raises RowError for a row that can't be sent."""
+        by_name = columns_of(table)
         columns = self._columns(by_name, table.num_rows, now_ms)
         given = by_name.get("partition")
-        for topic, rows in self._topics(by_name.get("topic"), table.num_rows):
+        for topic, rows in (topics or rows_by_topic(table, self._options.topic)).items():
             count = self._producer.partition_count(topic)
             targets = self._partitions(columns, rows, given, topic, count)
             order = np.argsort(targets, kind="stable")
@@ -300,17 +299,6 @@ class _Spread:
             headers=headers,
             timestamps=timestamps.astype(np.int64, copy=False),
         )
-
-    def _topics(self, column: Any, count: int) -> Iterator[tuple[str, Int64s]]:
-        if self._options.topic is not None:
-            yield self._options.topic, np.arange(count)
-            return
-        if column.null_count:
-            raise RowError("null topic present in the data: give every row a topic, or use the option topic")
-        encoded = column.dictionary_encode()
-        codes = encoded.indices.to_numpy(zero_copy_only=False)
-        for code, topic in enumerate(encoded.dictionary.to_pylist()):
-            yield topic, np.flatnonzero(codes == code)
 
     def _partitions(self, columns: Columns, rows: Int64s, given: Any, topic: str, count: int) -> Int64s:
         """By the partition column, else by the key's hash, else in runs that change partition with each batch."""

@@ -84,7 +84,7 @@ class DeadLetterTopic:
         """
         with self._reported(), ClusterMetadata(self._read) as metadata:
             # This also ends the transaction of a run that was killed.
-            _, marker = once.begin(metadata.client, SystemClock(), self._write, once.Place(self._name, sys.maxsize, 0))
+            begun = once.begin(metadata.client, SystemClock(), self._write, once.Place(self._name, sys.maxsize, 0))
             rejected = self._unwritten(metadata, rejected, since)
             limit = self._make_room(metadata, largest + _OVERHEAD_BYTES)
         options = replace(
@@ -92,7 +92,7 @@ class DeadLetterTopic:
             batch_bytes=min(self._write.batch_bytes, limit // 2),
             codec=Codec.GZIP if largest > _COMPRESS_BYTES else self._write.codec,
         )
-        place = once.Place(self._name, 0 if marker is None else marker.batch + 1, 0)
+        place = once.Place(self._name, max((each.batch + 1 for each in begun.stored), default=0), 0)
         # The letter's own timestamp is the present, or retention might delete it at once.
         sources = {"timestamp": f.expr(milliseconds_sql()), "error": ERROR, **{name: name for name in _ORIGIN}}
         added = [f.struct(f.lit(name).alias("key"), _text(column).alias("value")) for name, column in sources.items()]

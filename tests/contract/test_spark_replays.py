@@ -76,7 +76,9 @@ def test_a_marker_without_the_topic_option_is_judged_by_its_count(query, drivers
     driver.properties[BATCH_ID] = "1"
     driver.write("c")
     assert_seen(other, "c")
-    assert list(fetch_offsets(query.client, group)) == [(query.topic, 0)]
+    driver.write("d")
+    assert_seen(other, "c")
+    assert fetch_offsets(query.client, group)[other.topic, 0].offset == 2
 
 
 def test_a_copy_of_the_checkpoint_is_named_when_it_stops_the_original(query, drivers):

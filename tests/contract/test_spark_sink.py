@@ -16,6 +16,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.spark_jobs._settings.write_options import WriteOptions
 from odradek.spark_jobs._writing import effectively_once as once
 from odradek.spark_jobs._writing.effectively_once import Place, Prepared, ReplayError
+from odradek.spark_jobs._writing.markers import Marker, read_markers, write_down
 from odradek.spark_jobs._writing.sink import Written, write_once
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.until_end import until_end
@@ -54,7 +55,7 @@ class Query:
 
     def commit_only(self, task: Prepared) -> None:
         """As a driver that is killed after this task's transaction."""
-        assert task.topic is not None
+        assert task.sent
         transaction = Transaction(self.client, CLOCK, task.place.transactional_id, 30_000)
         transaction.resume(task.producer_id, task.producer_epoch)
         transaction.end(committed=True)
@@ -89,7 +90,8 @@ def test_records_are_seen_when_the_driver_commits(query: Query) -> None:
     query.commit(*tasks)
     wait_seen(query, "abc")
     group = f"odradek-{query.topic}"
-    assert once.last_marker(query.client, CLOCK, query.options, group) == once.Marker(0, query.topic, tasks=2)
+    (plan,) = read_markers(query.client, CLOCK, query.options, group)
+    assert (plan.batch, plan.topic, plan.tasks, plan.rows.records) == (0, query.topic, 2, 3)
     query.commit(query.task(0, "d", batch=1), query.task(1, batch=1))
     wait_seen(query, "abcd")
 
@@ -98,7 +100,7 @@ def test_a_first_batch_that_was_committed_this_moment_is_seen_by_the_next_attemp
     """Coordinators of groups hear of a commit after those of transactions; the next attempt asks at once."""
     for task in range(20):
         query.commit_only(query.task(task, f"{task}"))
-        assert query.task(task, f"{task}").topic is None
+        assert not query.task(task, f"{task}").sent
 
 
 def wait_seen(query: Query, values: str) -> None:
@@ -112,7 +114,7 @@ def test_a_batch_that_is_repeated_is_written_once(query: Query) -> None:
     first = [query.task(0, "a", "b"), query.task(1, "c")]
     query.commit(*first)
     again = [query.task(0, "b", "a"), query.task(1, "c")]
-    assert [task.topic for task in again] == [None, None]
+    assert [task.sent for task in again] == [(), ()]
     query.commit(*again)
     wait_seen(query, "abc")
 
@@ -121,7 +123,7 @@ def test_a_driver_that_was_killed_between_two_tasks(query: Query) -> None:
     first = [query.task(0, "a"), query.task(1, "b")]
     query.commit_only(first[1])
     again = [query.task(0, "a"), query.task(1, "b")]
-    assert [task.topic for task in again] == [query.topic, None]
+    assert [task.sent for task in again] == [(query.topic,), ()]
     query.commit(*again)
     wait_seen(query, "ab")
     assert Counter(query.seen("read_uncommitted")) == {"a": 2, "b": 1}
@@ -151,21 +153,21 @@ def test_an_attempt_that_goes_on_after_the_next_has_begun_writes_nothing(query: 
 
 def test_rows_that_are_not_those_of_before_are_refused(query: Query) -> None:
     query.commit(query.task(0, "a", "b"), query.task(1, "c"))
-    with pytest.raises(ReplayError, match="committed with 2 records but replayed with 3"):
-        query.task(0, "a", "b", "c")
+    with pytest.raises(ReplayError, match="committed with 3 records but replayed with 4"):
+        query.commit(query.task(0, "a", "b", "c"), query.task(1, "c"))
     with pytest.raises(ReplayError, match="replayed with different rows"):
-        query.task(0, "a", "c")
+        query.commit(query.task(0, "a", "c"), query.task(1, "c"))
     query.options = replace(query.options, compare_rows=False)
-    assert query.task(0, "a", "c").topic is None
+    query.commit(query.task(0, "a", "c"), query.task(1, "c"))
     wait_seen(query, "abc")
 
 
 def test_fewer_tasks_than_before_are_refused_where_one_of_those_was_committed(query: Query) -> None:
     first = [query.task(0, "a"), query.task(1, "b"), query.task(2, "c")]
-    once.write_down(query.client, f"odradek-{query.topic}", once.Marker(0, query.topic, tasks=3))
+    write_down(query.client, f"odradek-{query.topic}", Marker(0, query.topic, tasks=3))
     query.commit_only(first[2])
     again = [query.task(0, "a", "c"), query.task(1, "b")]
-    with pytest.raises(ReplayError, match="replayed in 2 tasks, but task 2 of 3 was already committed"):
+    with pytest.raises(ReplayError, match=r"is partly committed \(1 of 3 records\)"):
         query.commit(*again)
     wait_seen(query, "c")
     query.commit(query.task(0, "a"), query.task(1, "b"), query.task(2, "c"))
@@ -176,7 +178,7 @@ def test_fewer_or_more_tasks_are_taken_where_nothing_was_committed(query: Query)
     query.task(0, "a")
     query.task(1, "b")
     left = query.task(2, "c")
-    once.write_down(query.client, f"odradek-{query.topic}", once.Marker(0, query.topic, tasks=3))
+    write_down(query.client, f"odradek-{query.topic}", Marker(0, query.topic, tasks=3))
     query.commit(query.task(0, "a", "c"), query.task(1, "b"))
     with pytest.raises(TransactionFencedError):
         query.commit_only(left)
@@ -193,7 +195,7 @@ def test_an_earlier_batch_than_the_last_is_refused(query: Query) -> None:
 
 def test_what_a_batch_that_failed_has_prepared_is_aborted_at_once(query: Query) -> None:
     tasks = [query.task(0, "a"), query.task(1)]
-    assert tasks[1].topic is None
+    assert not tasks[1].sent
     once.abort(query.client, CLOCK, query.options, tasks)
     wait_seen(query, "")
     assert query.seen("read_uncommitted") == ["a"]

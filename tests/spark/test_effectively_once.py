@@ -59,7 +59,7 @@ def test_batches_and_their_names(spark: Any, cluster: Cluster, tmp_path: Path) -
     for _ in range(2):
         write(rows, first, **{"odradek.write.id": f"daily-{first}"})
     assert len(seen(spark, cluster, first)) == 20
-    with pytest.raises(Exception, match="committed with 10 records but replayed with 5"):
+    with pytest.raises(Exception, match="committed with 20 records but replayed with 10"):
         write(rows.limit(10).repartition(2), first, **{"odradek.write.id": f"daily-{first}"})
 
     def both(frame: Any, _: int) -> None:
@@ -140,6 +140,24 @@ def test_a_batch_job_is_replayed_by_count_unless_a_stream_is_active(spark, clust
         query.stop()
     write()
     assert len(seen(spark, cluster, topic)) == 5
+
+
+def test_another_cut_is_a_replay_and_a_second_write_is_none(spark, cluster, tmp_path):
+    topic, other = (make_topic(cluster, 1) for _ in range(2))
+    options = {"kafka.bootstrap.servers": cluster.bootstrap, **ONCE}
+    for tasks in (2, 3, 1):
+        rows = spark.range(0, 60, 1, 2).repartitionByRange(tasks, "id").selectExpr("string(id) value")
+        rows.write.format("odradek").save(**options, topic=topic, **{"odradek.write.id": topic})
+    assert seen(spark, cluster, topic) == sorted(map(str, range(60)))
+
+    def twice(frame, _):
+        for rows in (frame, frame.selectExpr("concat(value, '!') value")):
+            rows.write.format("odradek").save(**options, topic=other, **{"odradek.replay.check": "count"})
+
+    for _ in range(2):
+        with pytest.raises(Exception, match=r"batch 0 .* was already written in this run of the query"):
+            three_batches(spark, tmp_path, twice)
+    assert len(seen(spark, cluster, other)) == 20
 
 
 def leave_open(client, transactional_id, topic):
