@@ -40,6 +40,7 @@ _NEEDLESS_WARNINGS = "org.apache.spark.rdd.MapPartitionsRDD"
 
 F = TypeVar("F", bound=Callable[..., Any])
 
+_LOCAL_IP, _LOOPBACK = "SPARK_LOCAL_IP", "127.0.0.1"
 _SPLIT_BYTES = "odradek.remote.split.bytes"
 _SPLITTING = ("minpartitions", "maxrecordsperpartition", _SPLIT_BYTES)
 """The options that these jobs refuse."""
@@ -229,6 +230,7 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
                 launched[PYTHON] = python_with_folder(launched[PYTHON])
             # PySpark tells its workers' Python from the environment alone, when the context is made.
             os.environ["PYSPARK_PYTHON"] = launched[PYTHON]
+        launched |= _keep_on_loopback(master, settings, is_own=is_own)
         progress = {"spark.ui.showConsoleProgress": str(sys.stderr.isatty()).lower()}
         for key, value in {**progress, **_NO_CALL_SITES, **launched, **said}.items():
             builder = builder.config(key, value)
@@ -252,6 +254,25 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
             unmute()
     register(spark)
     return spark
+
+
+def _keep_on_loopback(master: str | None, settings: Mapping[str, str], *, is_own: bool) -> dict[str, str]:
+    """On a local master, keep Spark's ports off the network, because they ask for no login. Returns settings for that.
+
+    Only SPARK_LOCAL_IP binds the web UI. The JVM of spark-submit runs already, so its UI is turned off instead.
+    """
+    from pyspark import SparkConf, SparkContext
+
+    if not is_own:
+        SparkContext._ensure_initialized()
+        settings = {**dict(SparkConf().getAll()), **settings}
+    if _LOCAL_IP in os.environ or not chosen_master(master, settings).startswith("local"):
+        return {}
+    if is_own:
+        os.environ[_LOCAL_IP] = _LOOPBACK
+        return {}
+    wanted = {"spark.driver.host": _LOOPBACK, "spark.ui.enabled": "false"}
+    return {key: value for key, value in wanted.items() if key not in settings}
 
 
 def remote_url(master: str | None) -> str | None:
