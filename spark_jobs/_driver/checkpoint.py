@@ -1,4 +1,4 @@
-"""Reads and resets the streaming checkpoint of an archive or a table."""
+"""Reads and resets the streaming checkpoint of an archive, a mirror or a table."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import uuid
 from odradek.spark_jobs._driver.session import Files
 from odradek.spark_jobs._offsets.position import Position
 from odradek.spark_jobs._settings.options import Partition
+from odradek.timer.chance import SystemChance, random_uuid
 
 
 class Checkpoint:
@@ -57,12 +58,22 @@ class Checkpoint:
         offsets = found.query_start if committed is None else found.offsets
         return None if offsets is None else Position(offsets, found.topic_ids, left=found.left)
 
-    def move_to(self, position: Position) -> None:
+    def rests_at(self, position: Position | None) -> bool:
+        """Whether the last batch has completed, and ended at this position."""
+        return self.planned() == self.committed() and self.reached() == position and self.files.exists(self._metadata)
+
+    def follow(self, position: Position | None) -> None:
+        """Like `move_to`, but a batch that is planned from this position stays. None leaves the checkpoint alone."""
+        if position is not None and (self.reached() != position or not self.files.exists(self._metadata)):
+            # With an id of its own, so that its batches cannot pass for those of an earlier query.
+            self.move_to(position, random_uuid(SystemChance()))
+
+    def move_to(self, position: Position, query: uuid.UUID | None = None) -> None:
         """Make the next batch start at a position. Any other checkpoint is replaced by one of a new query."""
-        if self.planned() == self.committed() and self.reached() == position and self.files.exists(self._metadata):
+        if self.rests_at(position):
             return
         offsets = json.dumps(position.to_json())
-        query = uuid.uuid5(uuid.NAMESPACE_URL, f"{self.location}#{offsets}")
+        query = query or uuid.uuid5(uuid.NAMESPACE_URL, f"{self.location}#{offsets}")
         batch = {"batchWatermarkMs": 0, "batchTimestampMs": 0, "conf": {}}
         self.files.delete(self.name)
         self.files.write(self._metadata, json.dumps({"id": str(query)}))

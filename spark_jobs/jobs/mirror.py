@@ -1,14 +1,14 @@
 """Topics copied to another cluster, record by record: keys, values, headers, timestamps and partitions as they are, and
 groups with their offsets translated.
 
-The target's topics are made and grown as the source's. Copies are written at least once: a batch that a crash cut off
-is written again. The progress and the table of offsets lie in one directory, so the job goes on where it was.
+The target's topics are made and grown as the source's. The table of offsets says what is copied. After a crash, the
+job enters in it the copies that it finds in the target, and copies the other records again.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -17,9 +17,8 @@ import click
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
-from odradek.spark_jobs._driver.batches import await_open_transactions
+from odradek.spark_jobs._driver.batches import await_open_transactions, reported_errors
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.isolation import committed_by_default
 from odradek.spark_jobs._driver.session import (
     _SPLITTING,
     Files,
@@ -32,50 +31,20 @@ from odradek.spark_jobs._driver.session import (
     spark_options,
     topic_options,
 )
+from odradek.spark_jobs._offsets.position import Position
 from odradek.spark_jobs._settings.connection import BOOTSTRAP, _lookup_options, open_cluster
-from odradek.spark_jobs._settings.options import EARLIEST, LATEST, Partition, ReadOptions
+from odradek.spark_jobs._settings.options import EARLIEST, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.mirror.groups import bring_group, groups_of
+from odradek.spark_jobs.mirror.table import CHECKPOINT, Table
 from odradek.spark_jobs.mirror.tails import record_ends, tail_expression
 from odradek.spark_jobs.mirror.topics import BROKERS_DEFAULT, bring_topics
-from odradek.spark_jobs.mirror.translation import Stretch, extended, from_json, to_json
+from odradek.spark_jobs.mirror.translation import Stretch
 from odradek.timer import plurals
 
-CHECKPOINT = "checkpoint"
-TABLES = "offsets"
 # How often a mirror that goes on for ever looks after groups and configs while nothing is to copy.
 SYNC_SECONDS = 10
-
-
-class Table:
-    """The translation of all partitions, kept in a file that is written anew with each batch."""
-
-    def __init__(self, files: Files) -> None:
-        self._files = files
-        self.batch = -1
-        self.stretches: dict[Partition, list[Stretch]] = {}
-        names = [name for name, _ in files.list(TABLES, ".json")]
-        if names:
-            found = json.loads(files.read(names[-1]))
-            self.batch = found["batch"]
-            for topic, partitions in found["table"].items():
-                for partition, rows in partitions.items():
-                    self.stretches[topic, int(partition)] = from_json(rows)
-
-    def add(self, batch: int, copied: Mapping[Partition, Stretch]) -> None:
-        """What a batch has copied; on disk when this returns."""
-        merged = dict(self.stretches)
-        for place, stretch in copied.items():
-            merged[place] = extended(merged.get(place, ()), stretch)
-        table: dict[str, dict[str, Any]] = {}
-        for (topic, partition), stretches in sorted(merged.items()):
-            table.setdefault(topic, {})[str(partition)] = to_json(stretches)
-        before = [name for name, _ in self._files.list(TABLES)]
-        self._files.write(f"{TABLES}/{batch:012d}.json", json.dumps({"batch": batch, "table": table}))
-        for name in before:
-            self._files.delete(name)
-        self.batch, self.stretches = batch, merged
 
 
 class Mirror:
@@ -110,23 +79,39 @@ class Mirror:
                 raise click.ClickException(
                     "the source and the target are the same cluster; use --prefix to name the copies differently"
                 )
-        options = {**_unsplit(committed_by_default(self._source)), "includeHeaders": "true"}
+        options = {**_unsplit(self._source), "includeHeaders": "true"}
         options.setdefault("startingOffsets", "earliest")
-        await_open_transactions(ReadOptions.parse(options, streaming=True), self._checkpoint.offsets())
+        read = ReadOptions.parse(options, streaming=True)
+        if not self._checkpoint.rests_at(self.table.position):
+            self._recover(read)
+        await_open_transactions(read, self._checkpoint.offsets())
         stream = self._spark.readStream.format("odradek").options(**options).load()
         writer = stream.writeStream.foreachBatch(self.write).option("checkpointLocation", f"{self._state}/{CHECKPOINT}")
         return (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
 
+    def _recover(self, source: ReadOptions) -> None:
+        """After a crash, or without the right checkpoint: find what is copied, and continue after it."""
+        from odradek.spark_jobs.mirror.read_back import enter_copies
+
+        target = ReadOptions.parse({**_lookup_options(self._target), "subscribePattern": ".*"}, streaming=False)
+        if found := enter_copies(self.table, source, target, self._prefix):
+            say(f"skipping the records that an earlier run has copied to {plurals.counted(found, 'partition')}")
+        elif self.table.position is not None:
+            self.table.add(self.table.position, {}, {})  # it may be derived from the checkpoint that is replaced
+        self._checkpoint.follow(self.table.position)
+
     def write(self, frame: Any, batch: int) -> None:
-        """Copy a micro-batch, unless it has been copied as a whole before."""
+        """Copy a micro-batch, and enter it in the table."""
         from pyspark.sql import Observation
         from pyspark.sql import functions as f
 
-        if batch <= self.table.batch:
-            return
-        starts, ends = self._ranges(batch)
+        until = self._checkpoint.position(batch)
+        starts, ends = self._starts(batch, until), until.offsets
         self.bring_topics(set(ends))
         before = self._target_ends(ends)
+        begin = replace(until, offsets=starts, query_start=None, latest=None)
+        if begin != self.table.position or not before.items() <= self.table.target_ends.items():
+            self.table.add(begin, {}, before)  # where the next run looks for copies, if this one is killed
         counted = Observation()
         columns = [
             "key",
@@ -153,7 +138,7 @@ class Mirror:
                 stop = last[place] if last[place] > start else end
                 even = alone and stop - start == after[place] - before[place]
                 copied[place] = Stretch(start, stop, before[place], after[place], even)
-        self.table.add(batch, copied)
+        self.table.add(replace(begin, offsets=ends), copied, after)
         self.totals["batches"] += 1
         self.totals["records"] += records
         say(f"batch {batch}: {plurals.counted(records, 'record')}")
@@ -190,24 +175,22 @@ class Mirror:
         """See to topics and their configs again with the next batch."""
         self._known = set()
 
-    def _ranges(self, batch: int) -> tuple[dict[Partition, int], dict[Partition, int]]:
-        """Where a batch begins and ends, from the query's own log."""
+    def _starts(self, batch: int, until: Position) -> dict[Partition, int]:
+        """Where a batch begins, from the query's own log."""
         position = self._checkpoint.position
-        until = position(batch)
-        ends = dict(until.offsets)
         starts = position(batch - 1).offsets_valid_in(until) if batch else dict(until.query_start or {})
-        new = [place for place in ends if place not in starts]
+        new = [place for place in until.offsets if place not in starts]
         if new:
             with ClusterMetadata(self._options(self._source, {topic for topic, _ in new})) as cluster:
                 starts |= cluster.offsets(dict.fromkeys(new, EARLIEST))
-        return starts, ends
+        return starts
 
     def _target_ends(self, places: Mapping[Partition, int]) -> dict[Partition, int]:
         wanted = {(self._prefix + topic, partition): (topic, partition) for topic, partition in places}
         if not wanted:
             return {}
         with ClusterMetadata(self._options(self._target, {topic for topic, _ in wanted})) as cluster:
-            ends = cluster.offsets(dict.fromkeys(wanted, LATEST))
+            ends = cluster.log_ends(wanted)
         return {wanted[place]: end for place, end in ends.items()}
 
     @staticmethod
@@ -278,7 +261,8 @@ def main(
     target = {BOOTSTRAP: to, **security_options(to_command_config), **pairs(to_options, "--to-option")}
     spark = open_for_topics(launch, "mirror", source, endless=every is not None)
     mirror = Mirror(spark, state, source, target, prefix=prefix, groups=groups, replication_factor=replication_factor)
-    launch.show(run(mirror, every))
+    with reported_errors():
+        launch.show(run(mirror, every))
 
 
 if __name__ == "__main__":

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -10,6 +12,7 @@ import pytest
 from click.testing import CliRunner
 from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
+from pyspark.sql import DataFrameWriter
 
 from odradek.spark_jobs.jobs import mirror as mirror_job
 from odradek.spark_jobs.jobs.mirror import Mirror
@@ -103,30 +106,91 @@ def test_topics_and_groups_are_copied_and_gone_on_with(
     assert committed(there, "others") == {}
 
 
-def test_a_batch_that_was_cut_off_is_written_again(
-    spark: Any, here: Cluster, there: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """After it was written, before that was noted down. The group goes on in the newest copy; names have a prefix."""
-    topic, group = make_topic(here), "crashed"
-    fill(here, topic, 30)
-    commit(here, group, topic, {0: 4})
-    source = {"kafka.bootstrap.servers": here.bootstrap, "subscribe": topic}
-    target = {"kafka.bootstrap.servers": there.bootstrap}
+class Copy:
+    """A topic of three partitions, and its mirror under a prefix."""
 
-    def made() -> Mirror:
-        return Mirror(spark, str(tmp_path), source, target, prefix="east.", groups=group)
+    def __init__(self, spark, here, there, state):
+        self.spark, self.here, self.there, self.state = spark, here, there, state
+        self.topic = make_topic(here)
+        self.name = f"east.{self.topic}"
 
-    def crash(*_: Any) -> None:
-        raise OSError("out of reach")
+    def run(self):
+        source = {"kafka.bootstrap.servers": self.here.bootstrap, "subscribe": self.topic}
+        target = {"kafka.bootstrap.servers": self.there.bootstrap}
+        mirror = Mirror(self.spark, str(self.state), source, target, prefix="east.", groups=self.topic)
+        return mirror_job.run(mirror, None)["records"]
 
-    with monkeypatch.context() as patch:
-        patch.setattr(mirror_job.Table, "add", crash)
-        with pytest.raises(Exception, match="out of reach"):
-            mirror_job.run(made(), None)
-    assert committed(there, group) == {}
-    assert mirror_job.run(made(), None)["records"] == 30
-    assert len(records(spark, there, f"east.{topic}")) == 60
-    assert committed(there, group) == {(f"east.{topic}", 0): 14}
+    def kill_after(self, records, monkeypatch):
+        """A run that ends when it has written this many records."""
+        frames = type(self.spark.range(1))
+        save = DataFrameWriter.save
+
+        def killed(writer):
+            save(writer)
+            raise OSError("killed")
+
+        with monkeypatch.context() as patch:
+            patch.setattr(frames, "observe", lambda frame, *_: frame.where(f"offset < {records // 3}"))
+            patch.setattr(DataFrameWriter, "save", killed)
+            with pytest.raises(Exception, match="killed"):
+                self.run()
+
+    def is_equal(self):
+        return records(self.spark, self.there, self.name) == records(self.spark, self.here, self.topic)
+
+
+@pytest.fixture
+def copy(spark, here, there, tmp_path):
+    return Copy(spark, here, there, tmp_path / "state")
+
+
+def test_a_killed_mirror_doubles_nothing(copy, here, there, monkeypatch):
+    fill(here, copy.topic, 30)
+    commit(here, copy.topic, copy.topic, {0: 4, 1: 8})
+    copy.kill_after(18, monkeypatch)
+    assert committed(there, copy.topic) == {}
+    assert copy.run() == 12
+    assert copy.is_equal()
+    assert committed(there, copy.topic) == {(copy.name, 0): 4, (copy.name, 1): 8}
+    # Another producer writes to the target, and the next run is killed when it has written all.
+    fill(there, copy.name, 3, first=999)
+    fill(here, copy.topic, 30, first=30)
+    copy.kill_after(60, monkeypatch)
+    assert copy.run() == 0
+    assert len(records(copy.spark, there, copy.name)) == 63
+
+
+def as_release_0_11(state):
+    *_, newest = sorted((state / "offsets").glob("*.json"))
+    batch = max(int(each.name) for each in (state / "checkpoint" / "commits").glob("[0-9]*"))
+    table = json.loads(newest.read_text())["table"]
+    shutil.rmtree(state / "offsets")
+    (state / "offsets").mkdir()
+    (state / "offsets" / f"{batch:012d}.json").write_text(json.dumps({"batch": batch, "table": table}))
+
+
+def test_a_mirror_continues_by_offsets(copy, here, tmp_path):
+    checkpoint, saved = copy.state / "checkpoint", tmp_path / "saved"
+
+    def more(first):
+        fill(here, copy.topic, 6, first=first)
+        return copy.run()
+
+    assert more(0) == 6
+    shutil.copytree(checkpoint, saved)
+    as_release_0_11(copy.state)
+    assert more(6) == 6
+    shutil.rmtree(checkpoint)
+    assert more(12) == 6
+    shutil.rmtree(checkpoint)
+    shutil.copytree(saved, checkpoint)
+    assert more(18) == 6
+    as_release_0_11(copy.state)
+    shutil.rmtree(checkpoint)
+    assert more(24) == 6
+    shutil.rmtree(copy.state)
+    assert more(30) == 6
+    assert copy.is_equal()
 
 
 def test_a_cluster_is_not_copied_into_itself(spark: Any, here: Cluster, tmp_path: Path) -> None:

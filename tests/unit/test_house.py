@@ -67,7 +67,7 @@ ORDERS = {
     "spark_jobs": """
         _archives _libraries _garbage _timestamps locations _options option_table compat _loops worker decode encode
         _settings _offsets _kept_clients cluster fetcher _remote _reading _writing _pyspark segments source lag
-        lag_metrics package schemas _driver mirror tables jobs history daemon
+        lag_metrics package schemas _driver mirror tables backup jobs history daemon
     """,
     "odradek.cli": """
         _terminal _connection _services _schemas _replicas _logs _admin _groups _records _remote completion spark main
@@ -96,6 +96,7 @@ PRIVATE = {
     # Unloading the modules would only delay the end.
     *(f"odradek/{path}: os._exit" for path in ("__main__.py", "dev/_template/serving.py")),
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
+    "spark_jobs/_driver/session.py: SparkContext._ensure_initialized",  # nor to the settings of spark-submit
     "spark_jobs/_driver/executors.py: context._temp_dir",  # nor to a directory that ends with the application
     "spark_jobs/_pyspark/py_files.py: context._python_includes",  # nor to the archives that it sends to the executors
     # Nor to the settings of a reader or writer, such as a stream's output mode, trigger and plan.
@@ -160,6 +161,7 @@ SOURCES = {
     "controller/zk/embedded/service.py": 1,
     "controller/zk/kazoo_connection.py": 1,  # the order of the servers
     "spark_jobs/_writing/sink.py": 1,  # an executor's task
+    "spark_jobs/_driver/checkpoint.py": 1,  # the id of a query
     "spark_jobs/tables/_memory.py": 1,  # the names of parts
     "spark_jobs/tables/formats.py": 2,  # tell apart the attempts and the notes of two runs
     # A sequence of its own, so that a sample disturbs nobody's draws.
