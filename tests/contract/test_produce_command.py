@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+from odradek.client.java_hash import partition_of_key
 from odradek.network.protocol.messages.produce import ProduceResponse
 from tests.support import commands, wire
 from tests.support.lost_responses import lose_responses
@@ -132,6 +133,43 @@ def test_json_output_of_consume_is_input_of_produce(cluster):
     assert produce(cluster, copy, "--input", "json", stdin=shown.encode()).code == 0
     assert stored(cluster, copy) == stored(cluster, source)
     assert stored(cluster, copy)[0][2][2:5] == (b"\xff", b"\0\xff\n", (("h", b"\xfe"), ("h", b"again")))
+
+
+PLACED = [{"key": f"k{n}", "value": str(n), "partition": n % 3} for n in range(12)]
+
+
+def produce_json(cluster, topic, records, *options):
+    return produce(cluster, topic, "--input", "json", *options, stdin="\n".join(map(json.dumps, records)).encode())
+
+
+def places(cluster, topic):
+    lines = commands.run("consume", topic, "-b", cluster.bootstrap, "-e", "-f", "%s %p\\n").out.splitlines()
+    return dict(map(int, line.split()) for line in lines)
+
+
+def test_a_copy_keeps_each_record_in_its_partition(cluster):
+    source, copy = cluster.create_topic(partitions=3), cluster.create_topic(partitions=3)
+    assert produce_json(cluster, source, [*PLACED, {"value": "12", "partition": 2}]).code == 0
+    shown = commands.run("consume", source, "-b", cluster.bootstrap, "-e", "--json").out
+    assert produce(cluster, copy, "--input", "json", stdin=shown.encode()).code == 0
+    assert places(cluster, copy) == {**{n: n % 3 for n in range(12)}, 12: 2}
+
+
+def test_options_override_the_partition_of_a_line(cluster):
+    fixed, by_key = cluster.create_topic(partitions=2), cluster.create_topic(partitions=2)
+    assert produce_json(cluster, fixed, PLACED, "--partition", "1").code == 0
+    assert places(cluster, fixed) == dict.fromkeys(range(12), 1)
+    assert produce_json(cluster, by_key, PLACED, "--ignore-partition").code == 0
+    assert places(cluster, by_key) == {n: partition_of_key(b"k%d" % n, 2) for n in range(12)}
+
+
+@pytest.mark.parametrize("partition", [2, -1, "1", 1.5, True])
+def test_a_partition_that_the_topic_lacks_stops_the_command(cluster, partition):
+    topic = cluster.create_topic(partitions=2)
+    done = produce_json(cluster, topic, [*PLACED[:2], {"value": "2", "partition": partition}, PLACED[3]])
+    assert done.code == 1
+    assert done.err.endswith("--ignore-partition; 2 records were stored; stopped at line 3\n")
+    assert places(cluster, topic) == {0: 0, 1: 1}
 
 
 def test_files_with_a_key_headers_and_a_timestamp(cluster, tmp_path):

@@ -24,6 +24,7 @@ from odradek.cli._records.produce_input import (
     LineReader,
     Parsed,
     TextFormat,
+    checked_partition,
     encoded,
     parse_json,
 )
@@ -82,8 +83,8 @@ class _Command(click.Command):
 )  # fmt: skip
 @click.option(
     "--input", "input_format", default="lines", type=click.Choice(["lines", "json"]), show_default=True,
-    help="With json, each line is an object with key, value, headers and timestamp, as `consume --json` prints it. "
-    "A key or value that is a number, boolean, array or object is stored as its JSON text.",
+    help="With json, each line is an object with key, value, headers, timestamp and partition, as `consume --json` "
+    "prints it. A key or value that is a number, boolean, array or object is stored as its JSON text.",
 )  # fmt: skip
 @click.option("--key-separator", help="Each line is KEY, this separator, VALUE. Empty lines are skipped.")
 @click.option("--key", "-k", help="The key of every record that has none.")
@@ -94,6 +95,10 @@ class _Command(click.Command):
 )  # fmt: skip
 @click.option("--null-marker", help="A key or value that is exactly this text is sent as null.")
 @click.option("--partition", "-p", type=click.IntRange(0), help="Send every record to this partition.")
+@click.option(
+    "--ignore-partition", is_flag=True,
+    help="With --input json, place records by their keys, as for a topic with another number of partitions.",
+)  # fmt: skip
 @click.option(
     "--compression",
     default="none",
@@ -127,16 +132,20 @@ def command(
     headers: tuple[str, ...] = (),
     timestamp: str | None = None,
     linger_ms: int = 20,
+    ignore_partition: bool = False,
 ) -> None:
     """Send each line of standard input, or of files, to TOPIC as a record.
 
-    Records with a key go to the partition that the Java client would choose. Those without one go to a different
-    partition with each batch. With --acks all, a retry stores no record twice.
+    A record goes to --partition, else to the partition in its JSON line, else to the one that the Java client would
+    choose for its key. Those without a key go to a different partition with each batch. With --acks all, a retry
+    stores no record twice.
 
     The lines before a bad line or a signal are still sent. After any failure, the message says how many records were
     stored and at which line the command stopped.
     """
     _check(input_format, key, key_separator, null_marker)
+    if ignore_partition and input_format != "json":
+        raise CommandError("--ignore-partition requires --input json", exit_code=2)
     stamp = None if timestamp is None else timestamp_ms(timestamp, "--timestamp")
     own_headers = tuple(map(_header, headers))
     encode_key, encode_value = encoders(topic)  # after the checks, because it may register schemas
@@ -144,7 +153,8 @@ def command(
     is_json = input_format == "json"
     parse = partial(parse_json, encode_key=encode_key, encode_value=encode_value) if is_json else text_format.parse
     is_plain = not is_json and text_format == TextFormat() and key is None and not headers
-    feed = _Feed(None if is_plain else parse, _key(key, encode_key), own_headers, stamp, linger_ms)
+    is_placed = partition is None and not ignore_partition
+    feed = _Feed(None if is_plain else parse, _key(key, encode_key), own_headers, stamp, linger_ms, is_placed)
     sender = None
     try:
         with cluster(bootstrap_server) as client:
@@ -197,8 +207,11 @@ class _Feed:
         headers: Headers,
         timestamp: int | None,
         linger_ms: int,
+        is_placed: bool = False,
     ) -> None:
         self._parse = parse
+        self._is_placed = is_placed
+        """Whether a line chooses its partition."""
         self._defaults = key, headers, timestamp
         self._linger_ms = linger_ms
         self._clock = SystemClock()
@@ -310,11 +323,13 @@ class _Feed:
         for number, line in enumerate(found, self._number + 1):
             record = parse(line)
             if record is not None:
-                key, value, headers, timestamp = record
+                key, value, headers, timestamp, field = record
+                is_placed = self._is_placed and field is not None
+                partition = checked_partition(field, sender.partition_count) if is_placed else None
                 if timestamp is not None:
                     self._check_timestamp(timestamp, wall_ms, number)
                 key = default_key if key is None else key
-                add(key, value, headers + more_headers, now if timestamp is None else timestamp, number)
+                add(key, value, headers + more_headers, now if timestamp is None else timestamp, number, partition)
             self._number = number
 
 

@@ -16,6 +16,7 @@ from odradek.client.errors import CommandError
 from odradek.network._input_limits import LimitError, load_json
 from odradek.network.json_text import parse_number
 from odradek.network.text_files import marked_encoding
+from odradek.timer.plurals import counted
 
 MAX_LINE_BYTES = 64 * 1024 * 1024
 _READ_BYTES = 256 * 1024
@@ -23,8 +24,8 @@ _JSON_FIELDS = frozenset({"key", "value", "headers", "timestamp", "topic", "part
 _BARE_RETURN = re.compile(rb"\r[^\r]")
 
 Headers = tuple[tuple[str, bytes | None], ...]
-Parsed = tuple[bytes | None, bytes | None, Headers, int | None]
-"""Key, value, headers, and the timestamp if the input has one."""
+Parsed = tuple[bytes | None, bytes | None, Headers, int | None, object]
+"""Key, value, headers, and the timestamp and the partition if the input has them. The partition is not checked yet."""
 Encode = Callable[[object], bytes]
 """Encodes a JSON value with a schema. Raises `BadLine`."""
 
@@ -111,7 +112,7 @@ class TextFormat(NamedTuple):
             if not found:
                 raise BadLine(f"has no key separator {os.fsdecode(separator)!r}")
             key = None if text == null_marker else encoded(text, encode_key, "key")
-        return key, None if value == null_marker else encoded(value, encode_value, "value"), (), None
+        return key, None if value == null_marker else encoded(value, encode_value, "value"), (), None, None
 
 
 def encoded(text: bytes, encode: Encode | None, name: str) -> bytes:
@@ -140,7 +141,9 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
     if not isinstance(record, dict) or "value" not in record:
         raise BadLine('is not an object with a "value"; omit --input json to send lines as they are')
     if unknown := sorted(record.keys() - _JSON_FIELDS):
-        raise BadLine(f"has the unknown field {unknown[0][:100]!r}; the fields are key, value, headers and timestamp")
+        raise BadLine(
+            f"has the unknown field {unknown[0][:100]!r}; the fields are key, value, headers, timestamp and partition"
+        )
     if not isinstance(is_undecoded := record.get("undecoded", False), bool):
         raise BadLine('has an "undecoded" that is not true or false')
     if is_undecoded:
@@ -153,7 +156,20 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
     pairs = tuple((header["key"], _data(header.get("value"), "header value")) for header in headers)
     for name, _ in pairs:
         _data(name, "header key")
-    return _part(line, record, "key", encode_key), _part(line, record, "value", encode_value), pairs, timestamp
+    key, value = _part(line, record, "key", encode_key), _part(line, record, "value", encode_value)
+    return key, value, pairs, timestamp, record.get("partition")
+
+
+def checked_partition(field: object, count: int) -> int:
+    """A line's partition, for a topic that has `count` partitions. Raises `BadLine`."""
+    if type(field) is not int or field < 0:
+        raise BadLine("has a partition that is not an integer from 0 on; correct it, or add --ignore-partition")
+    if field >= count:
+        raise BadLine(
+            f"has partition {field}, but the topic has {counted(count, 'partition')}; add partitions, or place the "
+            "records by their keys with --ignore-partition"
+        )
+    return field
 
 
 def _part(line: bytes, record: dict[str, Any], name: str, encode: Encode | None) -> bytes | None:

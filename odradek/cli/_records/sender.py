@@ -56,7 +56,7 @@ class Sender:
         if partition is not None and partition >= count:
             raise CommandError(f"topic {topic} has no partition {partition}; it has {counted(count, 'partition')}")
         self._fixed = partition
-        self._count = count
+        self.partition_count = count
         self._sticky = SystemChance().randrange(count) if partition is None else partition
         # The topic's limit is learned from responses: reading its configs needs ZooKeeper and another ACL.
         self._limit = MAX_BATCH_BYTES - HEADER_SIZE
@@ -83,6 +83,7 @@ class Sender:
         headers: Headers = (),
         timestamp: int | None = None,
         number: int = 0,
+        partition: int | None = None,
     ) -> None:
         """Buffer a record, after sending what has to make room for it. `number` is its place in the input."""
         if headers or key is not None or value is None:
@@ -93,8 +94,9 @@ class Sender:
         is_untried = size > self._known_to_fit
         if is_untried or self._buffered > MAX_BUFFERED_BYTES:
             self.flush()
-        is_sticky = key is None or self._fixed is not None
-        partition = self._sticky if is_sticky else partition_of_key(key or b"", self._count)
+        is_sticky = partition is None and (key is None or self._fixed is not None)
+        if partition is None:
+            partition = self._sticky if is_sticky else partition_of_key(key or b"", self.partition_count)
         if self._sizes[partition] + size > self._limit and partition in self._pending:
             self._send(partition)
             partition = self._sticky if is_sticky else partition
@@ -142,7 +144,7 @@ class Sender:
         self._buffered -= self._sizes[partition]
         self._sizes[partition] = 0
         if partition == self._sticky and self._fixed is None:
-            self._sticky = (partition + 1) % self._count
+            self._sticky = (partition + 1) % self.partition_count
 
     def _stored(self, partition: TopicPartition, batch: Batch, offset: int) -> None:
         records = self._pending[partition.partition]

@@ -17,7 +17,7 @@ def with_schema(value):
 
 @pytest.mark.parametrize("encode", [None, with_schema])
 def test_an_undecoded_record_is_sent_as_it_was_stored(encode):
-    assert parse(encode, key="k", value={"base64": "AP8="}, undecoded=True) == (b"k", b"\0\xff", (), None)
+    assert parse(encode, key="k", value={"base64": "AP8="}, undecoded=True) == (b"k", b"\0\xff", (), None, None)
 
 
 def test_a_decoded_record_is_encoded():
