@@ -129,13 +129,17 @@ def test_topics(tools):
         ("console-consumer --topic fixed --partition 0 --group g", 1),
         ("console-consumer --topic fixed --include fixed", 1),
         ("consumer-groups --describe", 1),
-        ("consumer-groups --describe --group missing", 0),
-        ("consumer-groups --delete --group missing", 0),
         ("consumer-groups --reset-offsets --group g --to-earliest", 1),
     ],
 )
 def test_exit_codes(tools, line, code):
     tools.both(line, code)
+
+
+@pytest.mark.parametrize("action", ["--describe", "--delete"])
+def test_a_refusal_of_the_groups_tool_exits_with_1_unlike_in_kafka(tools, action):
+    for side, code in zip(SIDES, (1, 0), strict=True):
+        tools.run(side, f"consumer-groups {action} --group missing", code)
 
 
 KEYS = "--property parse.key=true"

@@ -194,11 +194,7 @@ def _groups(line: Line) -> None:
     with _parsed(line, *more) as context, _connected(context) as client:
         if is_for_all and action == "delete":
             context.params["groups"] = all_names(client, share=False)
-        try:
-            _invoke(context)
-        except CommandError as error:
-            # Kafka's tool prints the failure of an operation, and exits with 0.
-            raise CommandError(str(error), 0 if error.exit_code == _FAILED else error.exit_code) from None
+        _invoke(context)
 
 
 _FUNCTIONS: dict[str, Callable[[Line], None]] = {

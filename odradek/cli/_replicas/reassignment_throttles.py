@@ -20,7 +20,7 @@ from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.protocol.errors import ApiError
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import SystemClock
 
 LEADER_RATE, FOLLOWER_RATE = "leader.replication.throttled.rate", "follower.replication.throttled.rate"
@@ -133,6 +133,8 @@ def _clear(client: ClusterClient, kind: int, name: str, keys: list[str]) -> bool
 def _own(client: ClusterClient, kind: int, name: str, keys: list[str]) -> dict[str, str | None]:
     """Those of the configs that are set for the resource itself."""
     (found,) = describe_configs(client, kind, [name], keys, _TIMEOUTS_MS.get(kind))
+    if found.error_code in (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.TOPIC_AUTHORIZATION_FAILED):
+        raise _refused(kind, name, found.error_code, found.error_message)
     return {entry.name: entry.value for entry in found.configs if entry.config_source == _OWN[kind]}
 
 
@@ -142,5 +144,9 @@ def _alter(client: ClusterClient, kind: int, name: str, configs: Mapping[str, st
         return
     code, message = alter_configs(client, kind, name, configs.items(), _TIMEOUTS_MS.get(kind))
     if code:
-        what = "topic" if kind == TOPIC_RESOURCE else "broker"
-        raise CommandError(f"configs of {what} {name}: {describe(code, message)}")
+        raise _refused(kind, name, code, message)
+
+
+def _refused(kind: int, name: str, code: int, message: str | None) -> CommandError:
+    what = "topic" if kind == TOPIC_RESOURCE else "broker"
+    return CommandError(f"configs of {what} {name}: {describe(code, message)}")
