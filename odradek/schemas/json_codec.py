@@ -6,8 +6,7 @@ import json
 import re
 from typing import Any
 
-from odradek.network.json_text import parse_json
-from odradek.schemas._json_digits import has_rounded, with_all_digits
+from odradek.network.json_text import as_written, exact_json, parse_json
 from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
 from odradek.schemas.errors import RecordError
 from odradek.schemas.json_schema import validator
@@ -24,7 +23,7 @@ class JsonCodec:
         self._validate = validator(schema)
 
     def decode(self, payload: bytes) -> Any:
-        """Raises RecordError."""
+        """Numbers keep their stored text for `exact_json`. Raises RecordError."""
         try:
             value = parse_json(payload)
         except ValueError as error:
@@ -33,18 +32,18 @@ class JsonCodec:
             self.encode(value)  # Python's parser also accepts NaN and lone surrogates
         except RecordError as error:
             raise RecordError(f"schema {self._id}: {error}") from None
-        return value
+        return json.loads(payload, parse_float=as_written)
 
     def encode(self, value: Any) -> bytes:
         """Raises RecordError."""
         try:
-            payload = _ENCODER.encode(value).encode()
+            payload = exact_json(value, _ENCODER).encode()
             if payload.count(b"[") + payload.count(b"{") > MAX_DEPTH and measure(value)[0] > MAX_DEPTH:
                 raise ValueError(TOO_DEEP)
             self._validate(value)
         except (ValueError, TypeError, ArithmeticError, RecursionError) as error:
             raise RecordError(_reason(str(error))) from None
-        return with_all_digits(value, _ENCODER).encode() if has_rounded(value) else payload
+        return payload
 
 
 def _reason(text: str) -> str:

@@ -12,8 +12,8 @@ from urllib.parse import unquote
 
 import pyarrow as pa
 
+from odradek.network.json_text import exact_json
 from odradek.schemas._exact import json_integer
-from odradek.schemas._json_digits import has_rounded, with_all_digits
 from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.json_schema import ONLY_LOCAL
 from odradek.spark_jobs.schemas._shapes import ARRAY, MAP, RECORD, SCALAR, TIMESTAMP, Branch, Shape
@@ -245,9 +245,7 @@ def _chooser(kinds: list[str]) -> Callable[[Any], tuple[int, Any]]:
 
 def as_text(value: Any) -> str | None:
     """A value as the text of a JSON column."""
-    if has_rounded(value):
-        return with_all_digits(value, _ENCODER)
-    return None if value is None else _ENCODER.encode(value)
+    return None if value is None else exact_json(value, _ENCODER)
 
 
 def _any_shape() -> Shape:

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from odradek.cli._kafka_tools.run import run as run_tool
 from tests.support import commands, wire
 from tests.support.transactions import transactional_producer, wait_none_open
 
@@ -56,6 +57,12 @@ def notice(topic):
 def test_consume(cluster, held, arguments, values, is_held):
     done = commands.run("consume", "-b", cluster.bootstrap, held, *arguments)
     assert (done.code, done.out.split(), done.err.count(notice(held))) == (0, values, int(is_held))
+
+
+def test_kafkas_console_consumer_keeps_its_default(cluster, held, capfd):
+    line = f"--bootstrap-server {cluster.bootstrap} --topic {held} --from-beginning --max-messages 4 --timeout-ms 30000"
+    assert run_tool("kafka-console-consumer", line.split()) == 0
+    assert capfd.readouterr().out.split() == EVERYTHING
 
 
 def read(reader):

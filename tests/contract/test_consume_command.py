@@ -10,6 +10,7 @@ import subprocess
 import pytest
 from confluent_kafka import Consumer
 
+from odradek.cli._kafka_tools.run import run as run_tool
 from odradek.cli._records.bench_consume import ConsumeLoad
 from odradek.cli._records.consume import EARLIEST, Reader
 from odradek.log.records.record import BatchBuilder
@@ -375,3 +376,22 @@ def test_bench_consume_continues_in_a_recreated_topic(cluster):
         recreated = []
         load.run(8, 60_000, 0, 120_000, recreate)
     assert (load.records, recreated) == (8, [topic])
+
+
+@pytest.mark.parametrize("form", [(), ("--json",), ("--output", "yaml"), ("-f", "%s")])
+def test_decoded_json_numbers_have_their_stored_digits(cluster, tmp_path, form):
+    stored = ["12345678901234567.89", "0.1234567890123456789", "1234567890123456789", "12.50"]
+    (tmp_path / "1.json").write_text('{"type": "object"}')
+    topic = cluster.create_topic()
+    write(cluster, topic, [f'\0\0\0\0\1{{"n": [{", ".join(stored)}]}}'])
+    shown = " ".join(printed(cluster, topic, "-e", "--schema-registry", str(tmp_path), *form))
+    assert [each for each in re.findall(r"[0-9.]+", shown) if each in stored] == stored
+
+
+def test_kafkas_groups_tool_exits_with_1_if_a_reset_is_refused(cluster, minutes, capfd):
+    group = wire.fresh_name("busy")
+    line = f"--bootstrap-server {cluster.bootstrap} --reset-offsets --group {group} --topic {minutes[0]} --to-earliest"
+    with running(cluster, minutes[0], "-g", group, "--from-beginning"):
+        eventually(lambda: committed(cluster, group), "the member")
+        assert run_tool("kafka-consumer-groups", [*line.split(), "--execute"]) == 1
+    assert "stop its consumers" in capfd.readouterr().err

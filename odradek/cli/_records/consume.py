@@ -219,7 +219,7 @@ def _form(text: str | None, fields: Fields, **marks: object) -> Lenient:
     """Without a format string, each record is an object, with `marks` as further fields."""
     if text is not None:
         return parse_format(text, fields)
-    written = item_format()
+    written = item_format(is_decoded=bool(fields.decode_key or fields.decode_value))
     return lambda *record: written(fields.facts(*record) | marks).encode(errors="backslashreplace")
 
 

@@ -12,12 +12,14 @@ import json
 import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 import click
 
 from odradek.cli._terminal.table import escaped, escaped_json, print_table
 from odradek.cli._terminal.yaml_text import to_yaml
+from odradek.network.json_text import exact_json
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -132,11 +134,15 @@ def item(text: str, facts: Mapping[str, object]) -> None:
         click.echo(item_format()(facts), nl=False)
 
 
-def item_format() -> Callable[[Mapping[str, object]], str]:
-    """The text that `item` writes for a program, for a command that buffers its output."""
+def item_format(*, is_decoded: bool = False) -> Callable[[Mapping[str, object]], str]:
+    """The text that `item` writes for a program, for a command that buffers its output.
+
+    Items with decoded values are searched for numbers that have to keep their digits, which takes time.
+    """
     if _own_form() != "json":
         return lambda facts: f"---\n{to_yaml(facts)}"
-    encode = json.JSONEncoder(ensure_ascii=False, default=str).encode
+    encoder = json.JSONEncoder(ensure_ascii=False, default=str)
+    encode = partial(exact_json, encoder=encoder) if is_decoded else encoder.encode
     return lambda facts: escaped_json(encode(facts)) + "\n"
 
 

@@ -10,6 +10,8 @@ import math
 import re
 from collections.abc import Iterator
 
+from odradek.network.json_text import RoundedFloat
+
 _PLAIN = re.compile(r"[A-Za-z_][A-Za-z0-9_./-]*")
 # Words that some reader of YAML takes for something else than a text.
 _WORDS = {"null", "true", "false", "yes", "no", "on", "off", "y", "n", "nan", "inf"}
@@ -65,7 +67,7 @@ def _number(value: float) -> str:
         return ".nan"
     if math.isinf(value):
         return ".inf" if value > 0 else "-.inf"
-    text = repr(value)
+    text = value.text.lower() if isinstance(value, RoundedFloat) else repr(value)
     mantissa, e, exponent = text.partition("e")
     if e and "." not in mantissa:  # YAML 1.1 reads 1e-07 as a text
         mantissa += ".0"

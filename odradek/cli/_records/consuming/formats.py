@@ -17,12 +17,14 @@ from odradek.cli._terminal.table import escaped, escaped_json
 from odradek.client.errors import CommandError
 from odradek.log.records.record import Header, Record
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.json_text import exact_json
 
 Format = Callable[[TopicPartition, Record], bytes]
 
 _TOKEN = re.compile(rb"%(.?)(?:\{([^{}\"%]*)\})?|\\(x[0-9a-fA-F]{2}|[nrt0\\])", re.DOTALL)
 _ESCAPES = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"0": b"\0", b"\\": b"\\"}
 _SYNONYMS = {"v": "s", "V": "S", "d": "T"}  # rpk's letters for kcat's
+_ENCODER = json.JSONEncoder(ensure_ascii=False)
 _EPOCH = datetime.fromtimestamp(0, UTC)
 _KNOWN = "%t, %p, %o, %T, %T{iso}, %k, %s, %K, %S, %h and %%; %k and %s take {hex} or {base64}"
 
@@ -39,7 +41,7 @@ class Fields(NamedTuple):
         if data is None:
             return self.null_marker
         if decode is not None:
-            return escaped_json(json.dumps(decode(data, headers), ensure_ascii=False)).encode(errors="backslashreplace")
+            return escaped_json(exact_json(decode(data, headers), _ENCODER)).encode(errors="backslashreplace")
         return escaped(data.decode(errors="backslashreplace"), keep="\n\t").encode() if self.is_terminal else data
 
     def headers(self, record: Record) -> bytes:
