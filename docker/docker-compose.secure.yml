@@ -94,6 +94,3 @@ services:
       HEALTH_URL: https://127.0.0.1:8081/health
       SSL_CERT_FILE: /security/ca.pem
     volumes: ["security:/security:ro"]
-
-volumes:
-  security: {}

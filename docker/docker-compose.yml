@@ -46,7 +46,11 @@ x-broker: &broker
 # For server.properties, which may be absent, and to warn of lines in .env that have no effect.
 x-folder: &folder .:/etc/odradek/compose:ro,z
 
+# It has passwords once `make cluster-secure` has run. A broker without logins then refuses to start.
+x-security: &security security:/security:ro
+
 x-settings: &settings
+  OPEN_SECURED_DATA: "${OPEN_SECURED_DATA:-false}"
   # A proxy that is set in .env cannot reach the cluster's services. Libraries differ in which spelling they prefer.
   no_proxy: &direct
     localhost,127.0.0.1,zookeeper,broker-0,broker-1,broker-2,registry,s3,prometheus,grafana,${no_proxy:-},${NO_PROXY:-}
@@ -112,7 +116,7 @@ services:
       KAFKA_BROKER_RACK: rack-a
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-0:19092,EXTERNAL://127.0.0.1:${PORT_0}
     ports: ["127.0.0.1:${PORT_0}:9092", "127.0.0.1:${CONSOLE_PORT_0:-24080}:8080"]
-    volumes: ["broker-0-data:/var/lib/odradek/data", *folder]
+    volumes: ["broker-0-data:/var/lib/odradek/data", *folder, *security]
 
   broker-1:
     <<: *broker
@@ -125,7 +129,7 @@ services:
       KAFKA_BROKER_RACK: rack-b
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-1:19092,EXTERNAL://127.0.0.1:${PORT_1}
     ports: ["127.0.0.1:${PORT_1}:9092", "127.0.0.1:${CONSOLE_PORT_1:-24081}:8080"]
-    volumes: ["broker-1-data:/var/lib/odradek/data", *folder]
+    volumes: ["broker-1-data:/var/lib/odradek/data", *folder, *security]
 
   broker-2:
     <<: *broker
@@ -138,7 +142,7 @@ services:
       KAFKA_BROKER_RACK: rack-c
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-2:19092,EXTERNAL://127.0.0.1:${PORT_2}
     ports: ["127.0.0.1:${PORT_2}:9092", "127.0.0.1:${CONSOLE_PORT_2:-24082}:8080"]
-    volumes: ["broker-2-data:/var/lib/odradek/data", *folder]
+    volumes: ["broker-2-data:/var/lib/odradek/data", *folder, *security]
 
   registry:
     <<: *broker
@@ -188,3 +192,4 @@ volumes:
   broker-0-data: {}
   broker-1-data: {}
   broker-2-data: {}
+  security: {}

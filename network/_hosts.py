@@ -27,6 +27,14 @@ def host_name(host: str) -> str | None:
     return name.rstrip(".") or None
 
 
+def is_loopback(peer: str) -> bool:
+    """Whether an address is this machine's own, also as an IPv4 one within IPv6."""
+    address = address_of(peer)
+    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
+        return address.ipv4_mapped.is_loopback
+    return address is not None and address.is_loopback
+
+
 def address_of(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     try:
         return ipaddress.ip_address(text)

@@ -10,6 +10,9 @@ if not __package__:  # a child is run by file name, so that it uses its parent's
     if _root not in sys.path:
         sys.path.insert(0, _root)
 
+_WRITE_PROGRAMS = (["spark", "package"], ["spark", "launcher"], ["spark", "python"])
+"""Other users run what these commands write."""
+
 
 def main() -> None:
     """Run the command line."""
@@ -17,6 +20,10 @@ def main() -> None:
 
     if problem := unsupported_platform():
         sys.exit(f"odradek: {problem}")
+    from odradek._platform import deny_others
+
+    if sys.argv[1:3] not in _WRITE_PROGRAMS:
+        deny_others()
     if sys.argv[1:2] == ["_template"]:
         from odradek.dev._template.serving import exit_if_threaded
 

@@ -42,9 +42,10 @@ def start_http(
     if port is None:
         return None
     # Only a broker that serves HTTP loads its parser.
+    from odradek.broker.http.login import KEY, Login
     from odradek.broker.http.server import HttpServer
 
-    host = config.get_str("odradek.http.host")
+    host, login = config.get_str("odradek.http.host"), Login(config[KEY])
     exposition = Exposition(
         metrics,
         partitions=config.get_bool("odradek.metrics.partitions"),
@@ -55,7 +56,11 @@ def start_http(
     server = HttpServer(
         host,
         port,
-        {"/metrics": exposition.handle, "/health/live": health.live, "/health/ready": health.ready},
+        {
+            "/metrics": login.required(exposition.handle),
+            "/health/live": login.for_details(health.live),
+            "/health/ready": login.for_details(health.ready),
+        },
         room,
         max_connections,
     )

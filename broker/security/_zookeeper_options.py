@@ -14,11 +14,14 @@ def session_options(config: KafkaConfig) -> dict[str, Any]:
     secure = config.get_bool("zookeeper.set.acl")
     tls = zookeeper_tls(config)
     is_known = tls is not None and tls.authenticates
+    login = zookeeper_login(needed=secure and not is_known)
+    if password := config["odradek.zookeeper.password"]:
+        login["auth_data"] = [("digest", f"odradek:{password}")]
     return {
         "session_timeout_ms": config.get_int("zookeeper.session.timeout.ms"),
         "connection_timeout_ms": config["zookeeper.connection.timeout.ms"],
         "max_in_flight": config.get_int("zookeeper.max.in.flight.requests"),
         "secure_acls": secure,
         "tls": tls,
-        "client_options": zookeeper_login(needed=secure and not is_known),
+        "client_options": login,
     }

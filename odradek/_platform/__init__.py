@@ -4,6 +4,7 @@ Each of these modules is the standard library's own behavior on POSIX, and takes
 The differences of macOS stay with the code that they concern. This module imports nothing, so anyone may ask it.
 """
 
+import os
 import sys
 from typing import Final
 
@@ -14,3 +15,11 @@ ALTERNATIVE: Final = "use WSL or the container image"
 def left_out(feature: str) -> str:
     """The line that refuses a feature on Windows."""
     return f"{feature} is not available on Windows; {ALTERNATIVE}"
+
+
+def deny_others() -> None:
+    """What this process and its children create from now on gives other users no access. The group's stays as it is.
+
+    Call it before any thread starts. On Windows, files inherit the rights of their folder instead.
+    """
+    os.umask(os.umask(0o077) | 0o007)

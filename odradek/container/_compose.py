@@ -16,6 +16,7 @@ from odradek.network.config_providers import ProviderError, resolve
 FOLDER = "/etc/odradek/compose"
 """docker/docker-compose.yml mounts it."""
 _FILE = "docker/server.properties"
+_PASSWORDS = "/security/passwords.properties"
 _OF_ONE_BROKER = ("broker.id", "node.id", "advertised.listeners")
 _ASSIGNMENT = re.compile(r"^[ \t]*(?:export[ \t]+)?(\w+)[ \t]*=(.*)$", re.MULTILINE)
 _LITERAL = re.compile(r"""(["']?)([^"'$\\]*?)\1(?:\s+#.*)?""")
@@ -43,6 +44,18 @@ def apply_settings(plan: Plan) -> None:
         lines = dict(_ASSIGNMENT.findall(_text(folder / ".env")))
         _note_lost_variables(plan, folder, lines)
         _note_lost_hosts(plan, lines)
+
+
+def refuse_to_open(plan: Plan) -> None:
+    """Raises `RefusedError` if the cluster has been secured, and this broker is started without the secure overlay."""
+    is_secured = os.path.isdir(plan.layout.path(FOLDER)) and os.path.exists(plan.layout.path(_PASSWORDS))
+    has_logins = "SASL_" in plan.settings.get("listener.security.protocol.map", "").upper()
+    if is_secured and not has_logins and plan.environment.get("OPEN_SECURED_DATA") != "true":
+        raise RefusedError(
+            "this is the data of a secured cluster, which everybody could read without a login; start it with "
+            "`make cluster-secure`, open it on purpose with `OPEN_SECURED_DATA=true docker compose up`, or delete it "
+            "with `make cluster-down KEEP_DATA=no`"
+        )
 
 
 def avoid_tmpfs(plan: Plan) -> None:

@@ -36,6 +36,7 @@ _STEPS: tuple[Callable[[Plan], None], ...] = (
     mounted.read_server_properties,
     settings.apply_variables,
     _compose.apply_settings,
+    _compose.refuse_to_open,
     mode.choose,
     listeners.complete,
     listeners.apply_bitnami_rules,

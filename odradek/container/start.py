@@ -10,6 +10,7 @@ import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
+from odradek._platform import deny_others
 from odradek.broker.stop_signals import STOP_SIGNALS
 from odradek.container.layout import Layout
 
@@ -28,6 +29,7 @@ def main(command: Sequence[str]) -> NoReturn:
 
 
 def _serve() -> int:
+    deny_others()
     gc.disable()  # imports create no garbage
     from odradek.container import health
     from odradek.container.plan import RefusedError

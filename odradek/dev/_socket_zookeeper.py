@@ -1,6 +1,6 @@
 """The embedded ZooKeeper as a child process that only this user can reach.
 
-It has no authentication, and holds ACLs and credentials. It therefore listens on a Unix socket in a private directory:
+It asks for no login, and holds ACLs and credentials. It therefore listens on a Unix socket in a private directory:
 a loopback port would be open to other users, to other containers of a pod, and to the host with `network_mode: host`.
 """
 

@@ -89,6 +89,7 @@ class DevBroker:
         write_private(self._config, text.encode())  # it may hold passwords
         self.process: ManagedProcess | None = None
         self.is_paused = False
+        self.environment: Mapping[str, str] = {}
 
     @property
     def is_running(self) -> bool:
@@ -105,7 +106,7 @@ class DevBroker:
         self.is_paused = False
         command = ["server", "--config", str(self._config), "--log-level", self._log_level]
         console, self._console = self._console, None
-        environment, inherited = {"ODRADEK_PROCESSES": "1"}, []
+        environment, inherited = {**self.environment, "ODRADEK_PROCESSES": "1"}, []
         if console is not None and IS_WINDOWS:
             console.close()
         elif console is not None:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import click
 
+from odradek._platform import deny_others
 from odradek.client.errors import CommandError
 from odradek.dev.client_access import ClientFiles
 from odradek.dev.private_files import write_private
@@ -33,6 +34,7 @@ _TIMEOUT_MS = 60_000
 @click.group()
 def main() -> None:
     """Files and users of a secured cluster in containers."""
+    deny_others()
 
 
 @main.command()

@@ -29,6 +29,16 @@ def prepare_directory(directory: Path, brokers: int) -> None:
         )
 
 
+def refuse_to_open(directory: Path, protocol: str) -> None:
+    """Raises CommandError if the directory's cluster has had logins, and `protocol` has none."""
+    if not protocol.startswith("SASL") and os.path.exists(directory / "security" / "passwords.properties"):
+        raise CommandError(
+            f"{directory} has the data of a secured cluster, which everybody could read with {protocol}; start with "
+            "--secure or its earlier --security, or open it on purpose with --security PLAINTEXT",
+            exit_code=2,
+        )
+
+
 def _probe(directory: Path) -> None:
     """On Windows, `tempfile` would take a denial for a name that is in use, and try other names for hours."""
     file = directory / f".probe-{random_hex(8)}"

@@ -20,6 +20,7 @@ from odradek.dev.processes import free_ports
 from odradek.dev.restarts import Restarts
 from odradek.dev.topics import InitialTopic, ensure_topic
 from odradek.dev.zookeeper import DevZooKeeper, EmbeddedZooKeeper, ZooKeeperServer
+from odradek.dev.zookeeper_login import ZooKeeperLogin
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
@@ -71,6 +72,8 @@ class Plan:
     registry: RegistrySockets | None = field(default=None, kw_only=True)
     restarts_registry: bool = field(default=False, kw_only=True)
     tiered_storage: bool = field(default=False, kw_only=True)
+    shares_zookeeper: bool = field(default=False, kw_only=True)
+    """Whether ZooKeeper stays open although clients log in, because tests connect to it."""
 
 
 class Supervisor:
@@ -130,8 +133,10 @@ class Supervisor:
         # Brokers would refuse to start without it if an earlier run has left tiered topics.
         is_tiered = plan.tiered_storage or (plan.directory / _STORE_FOLDER).is_dir()
         settings = _with_tiering(plan.directory, plan.settings) if is_tiered else plan.settings
-        connect = self._start_zookeeper(goes_on)
         self._security = self._prepare_security()
+        login = self._zookeeper_login()
+        connect = self._start_zookeeper(login, goes_on)
+        settings = {**login.broker_settings, **settings}
         if plan.registry is not None:
             registry = self._add_registry(plan.registry)
             if plan.consoles or plan.console_ports or "odradek.http.port" in settings:
@@ -152,6 +157,7 @@ class Supervisor:
         if not goes_on():
             return False
         for broker in self._cluster.brokers:
+            broker.environment = login.broker_environment
             self._restarts[broker.broker_id] = Restarts()
             self._start(broker)
 
@@ -211,7 +217,16 @@ class Supervisor:
         self.registry = DevRegistry(own, self._clock, self._tell, self._selector)
         return self.registry
 
-    def _start_zookeeper(self, goes_on: Callable[[], bool]) -> str:
+    def _zookeeper_login(self) -> ZooKeeperLogin:
+        plan, security, login = self._plan, self._security, ZooKeeperLogin()
+        if security is not None and security.has_users and not plan.shares_zookeeper:
+            if plan.zookeeper == EMBEDDED:
+                login.close_embedded()
+            elif plan.zookeeper == JAVA:
+                login.close_apache(security.directory / "zookeeper.jaas")
+        return login
+
+    def _start_zookeeper(self, login: ZooKeeperLogin, goes_on: Callable[[], bool]) -> str:
         """Brokers start alongside an embedded server without data, and retry until it listens.
 
         They start after a JVM, which is slow, and after a server with data, which it may have to import or refuse.
@@ -220,11 +235,11 @@ class Supervisor:
         directory = plan.directory / "zookeeper"
         waits = plan.zookeeper == JAVA or directory.exists()
         if plan.zookeeper == JAVA:
-            self._zookeeper = ZooKeeperServer(directory, self._free_port())
+            self._zookeeper = ZooKeeperServer(directory, self._free_port(), options=login.java_options)
         elif plan.zookeeper == EMBEDDED:
             data = directory if plan.keeps_data else None
             log_file = plan.directory / "zookeeper.log"
-            self._zookeeper = EmbeddedZooKeeper(data, self._free_port(), log_file)
+            self._zookeeper = EmbeddedZooKeeper(data, self._free_port(), log_file, environment=login.server_environment)
         server = self._zookeeper
         if server is None or not waits:
             return self.zookeeper_connect

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NoReturn, Protocol
 
@@ -99,7 +100,7 @@ class DevZooKeeper(Protocol):
         ...
 
 
-def java_command(data_dir: Path, port: int, host: str) -> list[str]:
+def java_command(data_dir: Path, port: int, host: str, options: Sequence[str] = ()) -> list[str]:
     """The command of a real server; its configuration is written into ``data_dir``. Raises CommandError."""
     from odradek.controller.zk.embedded.frames import StoreError
     from odradek.controller.zk.embedded.java.migration import check_no_embedded_store
@@ -127,6 +128,7 @@ def java_command(data_dir: Path, port: int, host: str) -> list[str]:
         "-XX:TieredStopAtLevel=1",
         "-XX:-UsePerfData",
         f"-Dlog4j2.configurationFile={logging}",
+        *options,
         "-cp",
         class_path(folder),
         MAIN_CLASS,
@@ -162,13 +164,21 @@ class _ServerProcess:
 class ZooKeeperServer(_ServerProcess):
     """A real server, in a JVM that ends with this process."""
 
-    def __init__(self, data_dir: Path, port: int, host: str = "127.0.0.1", log_file: Path | None = None) -> None:
+    def __init__(
+        self,
+        data_dir: Path,
+        port: int,
+        host: str = "127.0.0.1",
+        log_file: Path | None = None,
+        *,
+        options: Sequence[str] = (),
+    ) -> None:
         super().__init__(host, port)
         # A program of the standard library alone, which becomes Java.
         tied = [sys.executable, "-I", "-S", str(Path(parent.__file__).resolve())]
         self.process = ManagedProcess(
             "zookeeper",
-            [*tied, *java_command(data_dir, port, host)],
+            [*tied, *java_command(data_dir, port, host, options)],
             log_file or data_dir.absolute() / "zookeeper.log",
             tied=True,
         )
@@ -203,11 +213,19 @@ def become_java(data_dir: Path | None, port: int, host: str) -> NoReturn:
 class EmbeddedZooKeeper(_ServerProcess):
     """Odradek's own server of one node. Without ``data_dir`` it keeps everything in memory."""
 
-    def __init__(self, data_dir: Path | None, port: int, log_file: Path, host: str = "127.0.0.1") -> None:
+    def __init__(
+        self,
+        data_dir: Path | None,
+        port: int,
+        log_file: Path,
+        host: str = "127.0.0.1",
+        *,
+        environment: Mapping[str, str] | None = None,
+    ) -> None:
         super().__init__(host, port)
         store = ["--in-memory"] if data_dir is None else ["--data-dir", str(data_dir.absolute())]
         command = [*ODRADEK, "zookeeper", *store, "--host", host, "--port", str(port)]
-        self.process = _Server("zookeeper", command, log_file, tied=True)
+        self.process = _Server("zookeeper", command, log_file, environment=environment, tied=True)
 
 
 def is_serving(host: str, port: int) -> bool:

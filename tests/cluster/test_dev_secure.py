@@ -167,8 +167,10 @@ def test_the_java_client(secured: Secured) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_it_prints_what_it_has_written(secured: Secured) -> None:
-    text = "\n".join(secured.command.lines)
+def test_it_prints_what_it_has_written_but_for_the_password(secured: Secured) -> None:
+    password = secured.client("alice")["sasl.password"]
+    assert password not in secured.command.output.read_text() + secured.command.errors.read_text()
+    text = "\n".join(secured.command.lines).replace("PASSWORD", password)
     for name, value in secured.client("alice").items():
         assert f'    "{name}": "{value}",\n' in text
     java = parse_properties((secured.files / "alice.properties").read_text())

@@ -236,6 +236,9 @@ def test_a_secured_cluster(secured: Stack, tmp_path: Path) -> None:
     for port in secured.console_ports:
         with pytest.raises(ConnectionError):
             Rest(f"http://127.0.0.1:{port}").call("GET", "/metrics")
+    secured.files = ("docker-compose.yml",)
+    secured.compose("up", "-d", "--no-deps", "broker-0")
+    eventually(lambda: "OPEN_SECURED_DATA=true" in secured.logs("broker-0"), "the refusal to start without logins")
     secured.make("cluster-down", "KEEP_DATA=no")
     assert secured.left_behind() == ""
 

@@ -88,6 +88,27 @@ def test_installation(cluster):
     assert not ask('ALERTS{alertstate="firing"}[1h]')
 
 
+def test_no_name_reaches_the_network_without_a_login(cluster):
+    def get(address, port, path):
+        request = f"printf 'GET {path} HTTP/1.0\\r\\n\\r\\n' >&3"
+        return cluster.shell(f"(exec 3<>/dev/tcp/{address}/{port} && {request} && cat <&3) 2>&1 || true")
+
+    query = """promtool query instant http://127.0.0.1:9090 'count by (instance) ({topic="orders"})'"""
+    eventually(lambda: len(cluster.shell(query).strip().splitlines()) == 3, "the series of a topic")
+    for address in ("$ADDRESS0", "$ADDRESS1"):
+        refusal = get(address, 8080, "/metrics")
+        assert " 401 " in refusal
+        assert "orders" not in refusal
+        assert '"status": "ready"' in get(address, 8080, "/health/ready")
+    assert "Connection refused" in get("$ADDRESS0", 9090, "/api/v1/label/topic/values")
+
+
+def test_other_users_can_read_no_data_and_no_secret(cluster):
+    created = "/var/lib/odradek/$ID/a /var/lib/zookeeper/version-2 /backup/zookeeper/version-2"
+    secrets = "/etc/odradek/{$ID.properties,machine.pem,metrics.password} /etc/prometheus/odradek.password"
+    assert cluster.shell(f"find {created} {secrets} -perm /o=rwx") == ""
+
+
 def test_full_disk(cluster):
     """Other files take two disks to their reserve of 97 MiB. The deletion of a topic must be enough for writes."""
     hosts = cluster.hosts[0], cluster.hosts[2]

@@ -37,8 +37,11 @@ KEYS: dict[str, str] = {
     "odradek.group.disconnect.grace.ms": "How long a consumer may be silent after it has closed its connection before "
     "a rebalance stops waiting for it, in ms. It is extended for members with a long heartbeat interval. With 0, a "
     "rebalance waits for the member's session to expire, as in Apache Kafka.",
-    "odradek.http.host": "Address of the HTTP server for metrics, health checks and the console. There is no TLS, and "
-    "metrics need no login, so any address other than loopback exposes them to everyone who can reach it.",
+    "odradek.http.host": "Address of the HTTP server for metrics, health checks and the console. There is no TLS. With "
+    "an address other than loopback, also set odradek.http.password.file.",
+    "odradek.http.password.file": "File with the password that other machines must send, with HTTP Basic and any user "
+    "name, to get /metrics and the reasons of the health checks. It is read at the start.",
+    "odradek.zookeeper.password": "Password of an embedded ZooKeeper that was started with ODRADEK_ZOOKEEPER_PASSWORD.",
     "odradek.http.port": "HTTP port for /metrics, /health/live, /health/ready and /console/; 0 selects a free port. "
     "If not set, the HTTP server is disabled.",
     "odradek.log.cleaner.process": "Whether each cleaner thread compacts logs of 1 MB or more in a separate process, "

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import os
 import sys
+from dataclasses import replace
 from pathlib import Path
 
+from odradek._platform import deny_others
 from odradek._platform.processes import on_stop_signal
 from odradek._platform.sockets import run_loop
-from odradek.controller.zk.embedded.connection import Settings
+from odradek.controller.zk.embedded.connection import PASSWORD_VARIABLE, Settings
 from odradek.controller.zk.embedded.machine import Limits
 from odradek.controller.zk.embedded.service import ServiceError, serve
 from odradek.controller.zk.embedded.store import LOG_BYTES
@@ -29,6 +32,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--container-never-used-ms", type=int, default=Limits().container_never_used)
     parser.add_argument("--log-bytes", type=int, default=LOG_BYTES)
     found = parser.parse_args(arguments)
+    deny_others()
     limits = Limits(reap_interval=found.reap_interval_ms, container_never_used=found.container_never_used_ms)
     settings = Settings(found.max_connections, sessionless_timeout_ms=found.sessionless_timeout_ms)
     return run(found.host, found.port, found.data_dir, limits, settings, found.log_bytes)
@@ -38,6 +42,7 @@ def run(
     host: str, port: int, data_dir: Path | None, limits: Limits, settings: Settings, log_bytes: int = LOG_BYTES
 ) -> int:
     """Serve until SIGTERM or SIGINT."""
+    limits = replace(limits, password=os.environ.get(PASSWORD_VARIABLE) or None)
 
     async def until_signal() -> None:
         stop = asyncio.Event()

@@ -12,6 +12,7 @@ from odradek.controller.zk.embedded.jute import JuteError
 from odradek.controller.zk.embedded.machine import Effects, Machine, Moment
 from odradek.controller.zk.embedded.state import Connection
 
+PASSWORD_VARIABLE = "ODRADEK_ZOOKEEPER_PASSWORD"
 # A client that does not read what it is sent: beyond the first its requests wait, beyond the second it is cut off.
 PAUSE_BYTES = 1 << 20
 CUT_OFF_BYTES = 64 << 20

@@ -26,6 +26,8 @@ from odradek.controller.zk.embedded.transactions import (
 )
 from odradek.controller.zk.embedded.tree import Result, Tree
 
+_BEFORE_LOGIN = (codes.AUTH, codes.PING, codes.CLOSE_SESSION)
+
 
 class Moment(NamedTuple):
     """What the clocks say: the one for stats, the one for deadlines."""
@@ -50,6 +52,8 @@ class Limits:
     max_nodes: int = 2_000_000
     max_watches: int = 1_000_000
     max_sessions: int = 100_000
+    # If set, a connection is served only after the digest login `odradek:PASSWORD`.
+    password: str | None = field(default=None, repr=False)
     # Of one connection; a further one fails like a wrong one.
     max_identities: int = 100
 
@@ -72,6 +76,8 @@ class Machine(State):
         super().__init__(sessions, tree or Tree(), zxid, self.limits.max_watches)
         # The connection of each session that has one.
         self.attached: dict[int, Connection] = {}
+        password = self.limits.password
+        self._required = None if password is None else ("digest", acls.digest_of(f"odradek:{password}"))
         self._reap_at: int | None = None
         self._effects = Effects()
 
@@ -114,6 +120,8 @@ class Machine(State):
         if request is None:
             self._send(connection, Answer(xid, self.zxid, codes.UNIMPLEMENTED))
             self._close(connection)
+        elif self._required and self._required not in connection.identities and kind not in _BEFORE_LOGIN:
+            self._send(connection, Answer(xid, self.zxid, codes.NO_AUTH))
         elif isinstance(request, records.Malformed):
             if kind == codes.MULTI:
                 # It has its zxid before it is read.

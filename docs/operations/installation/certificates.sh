@@ -1,7 +1,7 @@
 #!/bin/bash
 # Usage: certificates.sh DIRECTORY ADDRESS...
 # Writes a key and a certificate for each IPv4 address or DNS name to DIRECTORY/ADDRESS.pem.
-# An earlier file stays as ADDRESS.pem.~1~. The first run also creates the CA.
+# An earlier file stays as ADDRESS.pem.~1~. The first run also creates the CA and the password of the metrics.
 set -euo pipefail
 umask 077
 mkdir -p "$1"
@@ -16,6 +16,7 @@ if [ ! -e ca.pem ] && [ ! -e ca.key ]; then
     openssl req -x509 "${new_key[@]}" -days 3650 -subj "/CN=Odradek CA" \
         -addext keyUsage=critical,keyCertSign,cRLSign -keyout ca.key -out ca.pem
 fi
+[ -s metrics.password ] || openssl rand -hex 24 >metrics.password
 for address; do
     # A ZooKeeper server checks the IP address from which another one connects.
     names=$(getent ahostsv4 "$address" | awk '$2 == "STREAM" { print "IP:" $1 }' | paste -sd,) || true

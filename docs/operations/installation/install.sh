@@ -12,10 +12,11 @@ fail() { echo "install.sh: $*" >&2; exit 1; }
 # Usage: put SOURCE TARGET [OPTION...]. An interruption leaves no partial target.
 put() { install -D -m 644 "${@:3}" "$1" "$2.partial"; sync "$2.partial"; mv "$2.partial" "$2"; }
 
+# Usage: configure TEMPLATE TARGET [OPTION...]
 configure() {
     [ ! -e "$2" ] || return 0
     text=$(envsubst <"$1")
-    echo "$text" | put /dev/stdin "$2"
+    echo "$text" | put /dev/stdin "$2" "${@:3}"
 }
 
 # Replaces a unit or script only if it is still as this script, or the manual of 0.7.0, has installed it.
@@ -29,9 +30,10 @@ update() {
     fi
 }
 
-# Usage: prepare USER CONFIGURATION. Gives a service its user, its certificates and its data directories.
+add_user() { getent passwd "$1" >/dev/null || useradd --system --shell /usr/sbin/nologin "$1"; }
+
+# Usage: prepare USER CONFIGURATION. Gives a service its certificates and its data directories.
 prepare() {
-    getent passwd "$1" >/dev/null || useradd --system --shell /usr/sbin/nologin "$1"
     [ -e "/etc/$1/ca.pem" ] || put /root/ca.pem "/etc/$1/ca.pem"
     [ -e "/etc/$1/machine.pem" ] || put "/root/$ADDRESS.pem" "/etc/$1/machine.pem" -m 640 -g "$1"
     bash mounts.sh "$2" | while read -r directory; do
@@ -50,7 +52,8 @@ if [ ! -e "/etc/odradek/$ID.properties" ]; then
     done
     [[ " $(hostname -I) " = *" $ip "* ]] ||
         fail "$ADDRESS is $ip, which is not this machine's address in the network. Check ADDRESS and /etc/hosts."
-    [[ -e /root/ca.pem && -e /root/$ADDRESS.pem ]] || fail "first copy ca.pem and $ADDRESS.pem to /root."
+    [[ -e /root/ca.pem && -e /root/$ADDRESS.pem && -e /root/metrics.password ]] ||
+        fail "first copy ca.pem, $ADDRESS.pem and metrics.password to /root."
 fi
 
 if [ ! -e /usr/local/bin/odradek ] || [ ! -e /opt/odradek/bin/odradek ]; then
@@ -63,7 +66,11 @@ fi
 
 configure profile.sh /etc/profile.d/odradek.sh
 configure admin.properties /etc/odradek/admin.properties
-configure server.properties "/etc/odradek/$ID.properties"
+add_user odradek
+if [[ -e /root/metrics.password && ! -e /etc/odradek/metrics.password ]]; then
+    put /root/metrics.password /etc/odradek/metrics.password -m 640 -g odradek
+fi
+configure server.properties "/etc/odradek/$ID.properties" -m 640 -g odradek
 update mounts.sh /etc/odradek
 update odradek@.service /etc/systemd/system
 systemctl daemon-reload
@@ -74,6 +81,7 @@ if [ "$ID" -le 2 ]; then
     update zookeeper-backup.sh /etc/zookeeper
     for unit in zookeeper.service zookeeper-backup.{service,timer}; do update "$unit" /etc/systemd/system; done
     systemctl daemon-reload
+    add_user zookeeper
     prepare zookeeper /etc/zookeeper/zoo.cfg
     mkdir -p /backup
     if [ ! -e /var/lib/zookeeper/myid ]; then

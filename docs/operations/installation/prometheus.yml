@@ -7,5 +7,8 @@ rule_files:
 
 scrape_configs:
   - job_name: odradek
+    basic_auth:
+      username: prometheus
+      password_file: /etc/prometheus/odradek.password
     static_configs:
       - targets: ["${ADDRESS0}:8080", "${ADDRESS1}:8080", "${ADDRESS2}:8080"]

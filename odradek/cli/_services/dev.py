@@ -28,6 +28,7 @@ from odradek.dev._steering import Steering
 from odradek.dev.cluster import _QUICK_RESTARTS, HOST, READY_TIMEOUT_MS
 from odradek.dev.console_sockets import FIRST_PORT, bind_consoles
 from odradek.dev.control import ControlServer
+from odradek.dev.data_directory import refuse_to_open
 from odradek.dev.detach import READY, DetachedOutput, start_detached
 from odradek.dev.processes import free_ports, is_listening
 from odradek.dev.running import TEMPORARY_PREFIX, RunningCluster, is_asked_to_stop, noted, running_clusters
@@ -61,10 +62,9 @@ _LOOK_MS = 500
 @click.option("--secure", is_flag=True, help=f"{SECURE} with users admin, alice and bob, and ACLs.")
 @click.option(
     "--security",
-    default=PLAINTEXT,
-    show_default=True,
     type=click.Choice(PROTOCOLS),
-    help="Use this security protocol. With SASL, the users and ACLs are those of --secure.",
+    help="Use this security protocol. With SASL, the users and ACLs are those of --secure. Only an explicit "
+    f"{PLAINTEXT} opens a secured --data-dir without logins.  [default: {PLAINTEXT}]",
 )
 @click.option("--override", multiple=True, metavar="KEY=VALUE", help="Set a broker config on all brokers. Repeatable.")
 @click.option(
@@ -98,6 +98,7 @@ _LOOK_MS = 500
 )
 @click.option("--detach", "-d", is_flag=True, help="Run in the background, and return when the cluster is ready.")
 @click.option("--detached", is_flag=True, hidden=True)
+@click.option("--for-terminal", is_flag=True, hidden=True)
 @click.option("--control", is_flag=True, hidden=True)
 @click.option("--ready-timeout-ms", default=READY_TIMEOUT_MS, type=Milliseconds(0), hidden=True)
 @click.pass_context
@@ -107,7 +108,7 @@ def command(context: click.Context, /, detach: bool, **options: Any) -> None:
         if _arguments(context) or detach:
             raise CommandError(f"options go after `dev {context.invoked_subcommand}`, not before it", exit_code=2)
     elif detach:
-        code, output, errors = start_detached(_arguments(context))
+        code, output, errors = start_detached(_arguments(context) + ["--for-terminal"] * sys.stdout.isatty())
         click.echo(errors, nl=False, err=True)
         click.echo(output, nl=False)
         if code:
@@ -142,7 +143,7 @@ def _start(
     java: bool,
     restart: bool,
     secure: bool,
-    security: str,
+    security: str | None,
     override: tuple[str, ...],
     log_level: str,
     topic: tuple[str, ...],
@@ -151,12 +152,13 @@ def _start(
     no_registry: bool,
     tiered_storage: bool,
     detached: bool,
+    for_terminal: bool,
     control: bool,
     ready_timeout_ms: int,
 ) -> None:
     if zookeeper and java:
         raise CommandError("--zookeeper cannot be combined with --java", exit_code=2)
-    security = _protocol(security, secure=secure)
+    security = _protocol(security, None if control else data_dir, secure=secure)
     _check_ports(port, brokers, registry_port, no_registry=no_registry)
     settings, topics = _settings(override), [InitialTopic.parse(each, brokers) for each in topic]
     _refuse_a_second(range(port, port + brokers) if port else range(0), data_dir)
@@ -189,6 +191,7 @@ def _start(
             registry=registry,
             restarts_registry=restart or control,
             tiered_storage=tiered_storage,
+            shares_zookeeper=control,
         )
         if control:
             from odradek.dev.controlled import ControlledCluster
@@ -198,15 +201,18 @@ def _start(
             for line in unknown_keys(settings):
                 warn(f"--override {line}")
             output = stack.enter_context(DetachedOutput()) if detached else None
-            _run(plan, temporary, outermost, output, registry_by_default=by_default)
+            _run(plan, temporary, outermost, output, registry_by_default=by_default, for_terminal=for_terminal)
 
 
-def _protocol(security: str, *, secure: bool) -> str:
-    if secure and security not in (PLAINTEXT, SECURE):
+def _protocol(security: str | None, data_dir: Path | None, *, secure: bool) -> str:
+    if secure and security not in (None, PLAINTEXT, SECURE):
         raise CommandError(
             f"--secure means {SECURE}, which conflicts with {security}; omit it to use {security}", exit_code=2
         )
-    return SECURE if secure else security
+    protocol = SECURE if secure else security or PLAINTEXT
+    if data_dir is not None and security != PLAINTEXT:
+        refuse_to_open(data_dir, protocol)
+    return protocol
 
 
 def _check_ports(port: int, brokers: int, registry_port: int | None, *, no_registry: bool) -> None:
@@ -265,7 +271,7 @@ def _tell(text: str) -> None:
     click.echo(f"odradek: {text}", err=True)
 
 
-def _more(supervisor: Supervisor, *, shows_console: bool, registry_by_default: bool) -> str:
+def _more(supervisor: Supervisor, *, shows_console: bool, shows_password: bool, registry_by_default: bool) -> str:
     """What else is told of a cluster that serves; where the console is only to a person: programs read one line."""
     shows = supervisor.cluster.consoles and shows_console
     console = f"console: {supervisor.cluster.consoles[0]}\n" if shows else ""
@@ -278,7 +284,7 @@ def _more(supervisor: Supervisor, *, shows_console: bool, registry_by_default: b
         return console
     from odradek.dev.client_texts import client_texts
 
-    return console + client_texts(supervisor.security, supervisor.cluster.bootstrap)
+    return console + client_texts(supervisor.security, supervisor.cluster.bootstrap, shows_password=shows_password)
 
 
 def run(plan: Plan, temporary: str) -> None:
@@ -294,8 +300,12 @@ def _run(
     detached: DetachedOutput | None,
     *,
     registry_by_default: bool = False,
+    for_terminal: bool = False,
 ) -> None:
-    """A registry that the command line did not ask for leaves the `ready:` line as programs know it."""
+    """A registry that the command line did not ask for leaves the `ready:` line as programs know it.
+
+    `for_terminal` says that the output of a detached cluster is relayed to a terminal.
+    """
     request = StopRequest()
 
     def goes_on() -> bool:
@@ -311,8 +321,11 @@ def _run(
         publish(plan.directory, control.port, token)
         note = _note(plan, supervisor, temporary, is_detached=detached is not None)
         notes.enter_context(noted(note))
-        for_people = detached is not None or sys.stdout.isatty()
-        more = _more(supervisor, shows_console=for_people, registry_by_default=registry_by_default)
+        for_terminal = for_terminal or sys.stdout.isatty()
+        for_people = detached is not None or for_terminal
+        more = _more(
+            supervisor, shows_console=for_people, shows_password=for_terminal, registry_by_default=registry_by_default
+        )
         addresses = f"bootstrap.servers={note.bootstrap} zookeeper.connect={note.zookeeper}"
         if plan.containers is not None:
             addresses += f" container.bootstrap.servers={plan.containers.bootstrap}"

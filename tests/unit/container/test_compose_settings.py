@@ -41,6 +41,18 @@ def test_the_file_overrides_what_the_compose_file_sets(plan, encoding):
     assert made.notes == ["docker/server.properties sets num.partitions, min.insync.replicas"]
 
 
+def test_secured_data_is_opened_only_with_logins_or_on_purpose(plan, container):
+    for number in range(3):
+        assert "security:/security:ro" in services("docker-compose.yml")[f"broker-{number}"]["volumes"]
+    container.mount("/security/passwords.properties", "admin=secret\n")
+    with pytest.raises(RefusedError, match=r"`make cluster-secure`.*`OPEN_SECURED_DATA=true docker compose up`"):
+        plan()
+    assert plan(OPEN_SECURED_DATA="true").notes == []
+    secure = services("docker-compose.secure.yml")["broker-1"]["environment"]
+    protocols = secure["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"]
+    assert protocols in plan(f"listener.security.protocol.map={protocols}").settings.values()
+
+
 def test_the_file_cannot_give_all_brokers_one_id(plan):
     with pytest.raises(RefusedError, match=r"cannot set broker\.id"):
         plan("broker.id=0")
