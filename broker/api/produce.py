@@ -2,6 +2,7 @@
 
 acks 0 is never answered, and any failure of it closes the connection; acks 1 is answered after the local append;
 acks -1 when the in-sync replicas have the records, or at the timeout. A partition that fails does not fail the others.
+A batch that would overtake its idempotent producer's refused first batch closes the connection.
 From version 3 a partition carries exactly one batch of format 2; older versions may carry older formats.
 From version 10 NOT_LEADER_OR_FOLLOWER comes with the leader that this broker knows of.
 
@@ -24,6 +25,7 @@ from odradek.broker.requests._produce.admission import admit, check_costly
 from odradek.broker.requests._produce.admission import first_batch_fault as first_batch_fault
 from odradek.broker.requests._produce.appending import finish_alone, is_ready
 from odradek.broker.requests._produce.holding import holds_for_partitions
+from odradek.broker.requests._produce.overtaking import note_refused_request
 from odradek.broker.requests._produce.responses import Results as Results
 from odradek.broker.requests._produce.responses import fail, respond_with
 from odradek.broker.requests._produce.routes import Routes
@@ -49,6 +51,7 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
     request = call.request
     if request is None or request.acks == 0:
         return None
+    note_refused_request(call.connection, request)
     return ProduceResponse(
         responses=[
             TopicProduceResponse(

@@ -48,6 +48,7 @@ class ConnectionInfo:
         "principal",
         "privileged",
         "provisional",
+        "refused_batches",
         "repeated",
         "security_protocol",
         "software_name",
@@ -84,6 +85,8 @@ class ConnectionInfo:
         self.is_closing = False
         self.expired_holds_ms: tuple[int, ...] = ()
         """The broker notes here when it last held requests of this connection in vain."""
+        self.refused_batches: dict[int, int] = {}
+        """The broker notes here the batches of idempotent producers that no later one may overtake."""
         self.patience_ms: int | None = None
         """Set for a broker whose requests serve many partitions: how long one may wait. If a disk keeps the response,
         the connection is closed, so that the broker can go on with the partitions of the other disks."""

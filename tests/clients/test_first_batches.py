@@ -14,6 +14,8 @@ import odradek
 from odradek.client._producer import Producer, ProducerSettings
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection import ConnectionFailed
+from odradek.network.protocol.errors import ErrorCode
 from tests.client.topics import batch
 from tests.reference import kafka
 from tests.support import wire
@@ -107,17 +109,17 @@ def stored(dev, topic):
 
 
 @every_client
-def test_with_one_request_in_flight_a_first_batch_that_fails_once_is_not_overtaken(dev, client):
-    """The manual's remedy for KAFKA-15591."""
+@pytest.mark.parametrize("error", ["NOT_LEADER_OR_FOLLOWER", "NOT_ENOUGH_REPLICAS"])
+def test_a_first_batch_that_fails_once_is_not_overtaken(dev, client, error):
     topic = create(dev, wire.fresh_name())
-    failing = dev.inject("Produce", error="NOT_LEADER_OR_FOLLOWER", delay=0.5, topic=topic)
-    with failing, client(dev.bootstrap_servers, topic, 1) as send:
+    failing = dev.inject("Produce", error=error, delay=0.5, topic=topic)
+    with failing, client(dev.bootstrap_servers, topic, 5) as send:
         send(BEFORE)
     assert stored(dev, topic) == BEFORE
 
 
 @every_client
-@pytest.mark.parametrize(("in_flight", "fails_once"), [(5, False), (1, True)])
+@pytest.mark.parametrize(("in_flight", "fails_once"), [(5, False), (1, True), (5, True)])
 def test_a_running_producer_survives_the_recreation_of_its_topic(dev, client, in_flight, fails_once):
     topic = create(dev, wire.fresh_name())
     with client(dev.bootstrap_servers, topic, in_flight) as send:
@@ -128,3 +130,36 @@ def test_a_running_producer_survives_the_recreation_of_its_topic(dev, client, in
             dev.inject("Produce", error="REQUEST_TIMED_OUT", delay=0.5, topic=topic)
         send(AFTER)
     assert stored(dev, topic) == AFTER
+
+
+def test_a_batch_that_arrives_together_with_a_refused_one_is_not_appended(make_cluster):
+    """Java splits a batch that is too large, and sends the parts with its sequence numbers."""
+    cluster = make_cluster(["odradek"], settings={"message.max.bytes": "500"})
+    topic, broker = cluster.create_topic(), cluster.brokers[0]
+    assert wire.produce(broker, topic, wire.batch([b"v"])).error_code == 0
+    with wire.connected(broker) as connection:
+        broker.pause()
+        for sequence, size in enumerate((1_000, 1)):
+            records = wire.batch([bytes(size)], producer_id=7, producer_epoch=0, base_sequence=sequence)
+            connection.send_request(wire.produce_request(topic, records), 9)
+        broker.resume()
+        assert (
+            connection.receive_response().responses[0].partition_responses[0].error_code == ErrorCode.MESSAGE_TOO_LARGE
+        )
+        with pytest.raises(ConnectionFailed):
+            connection.receive_response()
+    assert [value for _, _, value in read(cluster.bootstrap, topic)] == [b"v"]
+
+
+def test_librdkafka_gives_a_refused_first_batch_up_and_delivers_the_others(dev):
+    topic, errors = wire.fresh_name(), []
+    run(
+        "topics", "create", topic, "--partitions", "1", "--config", "max.message.bytes=500", "-b", dev.bootstrap_servers
+    )
+    settings = {"enable.idempotence": True, "batch.num.messages": 1, "bootstrap.servers": dev.bootstrap_servers}
+    producer = confluent_kafka.Producer(settings)
+    for value in (bytes(1_000), *BEFORE, *AFTER):
+        producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error and error.code()))
+    assert producer.flush(60) == 0
+    assert errors == [ErrorCode.MESSAGE_TOO_LARGE, *[None] * 6]
+    assert stored(dev, topic) == BEFORE + AFTER

@@ -416,7 +416,7 @@ def test_an_unknown_producer_starts_where_it_wants_in_an_empty_partition(broker:
 
 
 def test_a_rejected_first_batch_does_not_hold_up_the_next(broker: Broker, topic: str) -> None:
-    """The producer may have given it up. If not, it has been overtaken (KAFKA-15591)."""
+    """The producer may have given it up. Each batch here has a connection of its own."""
     number, epoch = producer_id(broker)
 
     def send(sequence: int, acks: int = -1) -> ErrorCode:

@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.broker.replication._leader_appender import refusal_of
 from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.requests._produce.overtaking import OVERTAKING, note_refusal, overtakes
 from odradek.broker.requests._produce.routes import Route, Routes
 from odradek.broker.requests._produce.wire import Parsed
 from odradek.broker.requests.context import BrokerContext
@@ -96,6 +97,14 @@ class Produce:
         for topic in self.topics:
             topic.batches.pop(route, None)
 
+    def note_failures(self) -> None:
+        """Let the connection remember the failed batches. Those that have waited for replicas were appended."""
+        failed: dict[Any, Route] = {route.tp: route for route in self.failures}
+        for key, name, _, _, sent in self.topics:
+            for index, records in sent.items():
+                if (route := failed.get((name or "", index))) is not None and not isinstance(records, int):
+                    note_refusal(self.request.connection, name or key, index, records, route.log)
+
     def release(self) -> None:
         """Drop the request's buffer. The runs refer to this object, and other requests may still wait on them."""
         self.request = self.call = self.topics = self.transactional = self.runs = None  # type: ignore[assignment]
@@ -144,7 +153,18 @@ def admit(
     if memory:
         time_ns, _ = request.conversion or (0, 0)  # of the rebuilt batches, whose memory is in the sum
         request.conversion = time_ns, memory
+    if request.connection.refused_batches:
+        _refuse_overtakers(produce)
     return produce
+
+
+def _refuse_overtakers(produce: Produce) -> None:
+    for key, _, _, batches, sent in produce.topics:
+        for route in batches:
+            log, records = route.log, sent[route.index]
+            if log is not None and overtakes(produce.request.connection, key, records, log):
+                batches[route] = refused(records, ApiError(OVERTAKING))
+                produce.costly.pop(route, None)
 
 
 def may_write(broker: BrokerContext, request: Request, resource: ResourceType, name: str) -> bool:

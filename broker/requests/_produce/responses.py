@@ -8,6 +8,7 @@ from typing import Any, Final
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests._failures import call_of, fail_call, fail_request
 from odradek.broker.requests._produce.admission import Produce
+from odradek.broker.requests._produce.overtaking import OVERTAKING
 from odradek.broker.requests._produce.wire import SUCCESS_LAYOUTS
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.leader_hints import current_leader, endpoints
@@ -96,6 +97,11 @@ def _success(produce: Produce) -> tuple[bytes, int]:
 
 def _respond_by_codec(broker: BrokerContext, produce: Produce) -> None:
     call = produce.call = produce.call or call_of(produce.request, broker)
+    if produce.failures:
+        if any(each.error is OVERTAKING for each in produce.failures.values()):
+            call.close_connection()
+            return
+        produce.note_failures()
     appender = broker.replica_manager.appender
     results: Results = {}
     names = {}

@@ -40,6 +40,10 @@ class Route:
         else:
             self.max_bytes, self.concerns = config.max_message_bytes, concerns_of(config)
 
+    @property
+    def log(self) -> PartitionLog | None:
+        return None if self.partition is None else self.partition.log
+
 
 class Routes:
     """The routes by topic name or id and by index, for one state of the metadata, the partitions and their settings.

@@ -10,6 +10,7 @@ from odradek.broker.requests._read_ahead import Terms
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.quota_call import _is_limited
 from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
+from odradek.log.records._traits import REFUSED
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 
 _PARTITION_BYTES: Final = 3 << 10
@@ -25,6 +26,8 @@ def terms_of(broker: BrokerContext, produce: Produce) -> Terms | None:
     for topic in produce.topics:
         kept_bytes += _PARTITION_BYTES * (len(topic.batches) or 1) + 2 * len(topic.key)
         for batch in topic.batches.values():
+            if batch.traits & REFUSED:
+                return None
             if batch.producer_id >= 0 and depth > NUM_BATCHES_TO_RETAIN:  # only those are recognized in a retry
                 depth = NUM_BATCHES_TO_RETAIN
     return kept_bytes, depth
@@ -33,6 +36,8 @@ def terms_of(broker: BrokerContext, produce: Produce) -> Terms | None:
 def begin_wait(broker: BrokerContext, produce: Produce) -> None:
     """Free the request's records, and read on. Call it after the append, and before anything can respond."""
     request, terms = produce.request, terms_of(broker, produce)
+    if terms is None:
+        produce.note_failures()
     for topic in produce.topics:
         batches: dict[Any, Any] = topic.batches
         for route in batches:

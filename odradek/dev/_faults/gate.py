@@ -16,6 +16,7 @@ from copy import deepcopy
 from functools import partial
 from typing import Any, Final
 
+from odradek.broker.requests._produce.overtaking import note_refused_request
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import HANDLERS, Call
@@ -280,6 +281,8 @@ class _Hit(Relay):
 
     def _refuse(self) -> None:
         selection, rest = self._selection, self._selection.rest
+        if self._code and self._key == ApiKey.PRODUCE:  # the batches that are served after all clear their notes
+            note_refused_request(self.request.connection, self._message)
         if self._rule.disconnect or self._failure is not None:
             self._finish(None)
         elif not self._code or self._key == ApiKey.SHARE_FETCH:  # its session must learn of every partition

@@ -266,8 +266,8 @@ def is_all_spared(chosen: Collection[str], spared: Collection[str]) -> bool:
 def for_idempotent_producer(kind: Kind, *, is_first_batch: bool, is_transactional: bool) -> Kind | None:
     """Leaves out the faults that no application can get over.
 
-    A broker accepts any sequence number from a producer that it does not know, so refusing only the first batch would
-    let the next one overtake it. And librdkafka's `abort_transaction` hangs while a write waits for its retry.
+    Apache Kafka accepts any sequence number from a producer that it does not know, so there the next batch would
+    overtake a refused first one. And librdkafka's `abort_transaction` hangs while a write waits for its retry.
     """
     if is_transactional:
         return kind if kind in (_WRITE_SLOW, DELIVERY_FAILED) else None

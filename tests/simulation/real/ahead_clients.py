@@ -183,8 +183,6 @@ class IdempotentProducer(AheadClient, Producer):
     def _attempt(self, batches: list[Batch], offsets: dict[int, int]) -> bool | None:
         """Send one leader its batches that are not in `offsets`, and add those that it acknowledges."""
         due = {at: batch for at, batch in enumerate(batches) if at not in offsets}
-        # As in Kafka, a leader accepts any sequence from an unknown producer, so nothing may overtake a first batch.
-        due = {at: batch for at, batch in due.items() if batch.sequence == 0} or due
         target = TopicPartition(self.topic, due[min(due)].partition)
         leader = self.leader(*target)
         due = {at: batch for at, batch in due.items() if batch.partition in self.led_by(leader, self.topic)}

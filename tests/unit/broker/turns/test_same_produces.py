@@ -107,6 +107,9 @@ def turns(brokers, seed):
                 broker.turn(*(ends[side] for ends in clients))
         for header, ends in zip(headers, clients, strict=True):
             frames = [response_after_replication(broker, end) for broker, end in zip(brokers, ends, strict=True)]
+            if not any(frames):  # a batch would have overtaken a refused one
+                ends[:] = [broker.client("User:ann") for broker in brokers]
+                continue
             yield header, [translated(frame, each, brokers[-1]) for frame, each in zip(frames, brokers, strict=True)]
 
 
