@@ -1,6 +1,7 @@
 """EndTxn (key 26, versions 0-5): commit or abort the producer's transaction.
 
 Answered once the decision is replicated; the markers follow, and the id's next transaction waits for them.
+Before version 5, a request closes its connection if one of its producer has since been accepted on a newer connection.
 
 Versions: 1 a throttled client waits by itself (KIP-219); 2 PRODUCER_FENCED in place of INVALID_PRODUCER_EPOCH;
 3 flexible; 4 TRANSACTION_ABORTABLE (KIP-890); 5 transaction version 2: the epoch is bumped, and the response has the
@@ -15,7 +16,7 @@ from odradek.broker.requests._access import require
 from odradek.broker.requests._holds.transactions import ask_coordinator
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.transactions.coordinator import ExpectedProducer, InitResult
+from odradek.broker.transactions.coordinator import ExpectedProducer, InitResult, OvertakenError
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
@@ -45,5 +46,10 @@ def handle(call: Call[EndTxnRequest]) -> EndTxnResponse | None:
         end = partial(coordinator.end_transaction_with_bump, name, producer, request.committed)
         ask_coordinator(call, name, end, respond_with_producer)
     else:
-        ask_coordinator(call, name, partial(coordinator.end_transaction, name, producer, request.committed), respond)
+        opened_ns = call.connection.opened_ns
+        end_open = partial(coordinator.end_transaction, name, producer, request.committed, opened_ns=opened_ns)
+        try:
+            ask_coordinator(call, name, end_open, respond)
+        except OvertakenError:
+            call.close_connection()
     return None

@@ -68,6 +68,10 @@ class ExpectedProducer:
     producer_epoch: int
 
 
+class OvertakenError(Exception):
+    """The producer has since ended a transaction on a newer connection, so this EndTxn may be for that transaction."""
+
+
 class TransactionCoordinator:
     """Coordinates the ids whose `__transaction_state` partitions this broker leads."""
 
@@ -312,20 +316,25 @@ class TransactionCoordinator:
     # --- the end ---
 
     def end_transaction(
-        self, transactional_id: str, producer: ExpectedProducer, commit: bool, respond: OnError
+        self, transactional_id: str, producer: ExpectedProducer, commit: bool, respond: OnError, opened_ns: int = 0
     ) -> None:
-        """Decide the transaction; answered once the decision is replicated, the markers follow."""
+        """Decide the transaction; answered once the decision is replicated, the markers follow.
+
+        The request does not name its transaction, so only the age of its connection, `opened_ns`, shows that it was
+        delayed and repeated. Raises OvertakenError.
+        """
 
         def prepare(metadata: TransactionMetadata) -> Transition | None:
             _check_producer(metadata, producer)
+            if metadata.last_end[0] == producer and opened_ns < metadata.last_end[1]:
+                raise OvertakenError
             if metadata.pending_state is not None:
                 raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
-            if metadata.state is TransactionState.ONGOING:
-                return metadata.prepare_end(commit, self._clock.wall_ms())
-            answer = _END_OF_CLOSED[metadata.state, commit]
-            if answer is not ErrorCode.NONE:
-                raise ApiError(answer)
-            return None
+            is_open = metadata.state is TransactionState.ONGOING
+            if not is_open and (refusal := _END_OF_CLOSED[metadata.state, commit]):
+                raise ApiError(refusal)
+            metadata.last_end = producer, opened_ns
+            return metadata.prepare_end(commit, self._clock.wall_ms()) if is_open else None
 
         self._end(transactional_id, prepare, respond)
 

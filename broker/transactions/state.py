@@ -127,6 +127,8 @@ class TransactionMetadata:
     next_producer_id: int = NO_PRODUCER_ID
     transaction_version: int = 0
     """Of the last request that added partitions or decided: 2, or 0 for the earlier protocol."""
+    last_end: tuple[object, int] = field(default=(None, 0), repr=False, compare=False)
+    """The producer whose EndTxn was last accepted, and when that request's connection was opened. It is not stored."""
 
     @property
     def is_version_2(self) -> bool:

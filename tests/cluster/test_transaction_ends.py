@@ -1,13 +1,17 @@
-"""EndTxn requests for which the coordinator knows of no open transaction."""
+"""EndTxn requests for which the coordinator knows of no open transaction, or only of a later one."""
+
+from contextlib import closing
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer
 
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import Connection
+from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
+from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.end_txn import EndTxnRequest
+from tests.support import wire
 from tests.support.cluster import CLOCK, WITHOUT_KAFKA4
 from tests.support.coordinators import TRANSACTION, coordinator_of
 from tests.support.raw_transactions import RawProducer
@@ -104,3 +108,17 @@ def test_kafka_loads_a_state_partition_with_confirmations(make_cluster):
     cluster.start()
     with cluster.client() as producer.client:
         assert [producer.end(commit, VERSION)[0] for commit in (True, False)] == expected
+
+
+def test_a_delayed_end_does_not_commit_half_of_the_next_transaction(make_cluster):
+    cluster = make_cluster(["odradek"], settings=SETTINGS)
+    topic, broker = cluster.create_topic(), cluster.brokers[0]
+    with wire.connected(broker) as given_up, closing(ClusterClient(cluster.bootstrap, "test", CLOCK)) as client:
+        given_up.call(ApiVersionsRequest(), 0)
+        producer = committed(client, topic)
+        begin(producer, topic)
+        with pytest.raises(ConnectionFailed):
+            given_up.call(EndTxnRequest(**producer.ids, committed=True), VERSION)
+        assert producer.describe().transaction_state == "Ongoing"
+        assert producer.end(False, VERSION)[0] == ErrorCode.NONE
+        producer.wait_for("CompleteAbort")
