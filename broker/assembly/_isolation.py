@@ -33,6 +33,7 @@ def watch_isolation(
             machine=[context.broker_id] if context.machine is None else context.machine.brokers,
             probe=lambda confirm: session.probe(registration, confirm),
             session_ms=lambda: session.timeout_ms,
+            heard_ns=lambda: session.heard_ns,
             end_waits=partial(end_waits, context, lambda picks: server.close_unanswered(picks)),
             timer=manager.delayed.fetch.timer,
             clock=context.clock,

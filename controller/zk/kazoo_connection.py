@@ -159,6 +159,12 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
             if not result.successful():
                 raise ConnectionDropped(f"the server did not restore the watches: {result.exception!r}")
 
+    def _read_socket(self, read_timeout: float) -> object:
+        """It reads all that a server sends in a session, also the responses to pings."""
+        result = super()._read_socket(read_timeout)
+        self.handler.news.heard()
+        return result
+
     def _read_response(self, header: Any, buffer: bytes, offset: int) -> object:
         pending = self.client._pending
         if header.err == Code.UNIMPLEMENTED:

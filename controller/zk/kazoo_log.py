@@ -27,6 +27,9 @@ class ServerNews:
 
     def __init__(self, clock: Clock) -> None:
         self._news = News(clock)
+        self._clock = clock
+        self.heard_ns = clock.monotonic_ns()
+        """When a server last responded. Lock-free: it is replaced as a whole."""
         self.handshake_timeouts = 0
         """Since a session was last opened. Lock-free: one connection at a time opens a session."""
 
@@ -36,8 +39,12 @@ class ServerNews:
             reason = getattr(error, "strerror", None) or error
             logger.warning("ZooKeeper at %s cannot be reached, retrying: %s", server, reason)
 
+    def heard(self) -> None:
+        self.heard_ns = self._clock.monotonic_ns()
+
     def connected(self, server: str) -> None:
         """A connection to the server was made."""
+        self.heard()
         if self._news.is_over(server):
             logger.info("ZooKeeper at %s is reachable again", server)
 

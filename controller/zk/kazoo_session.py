@@ -178,6 +178,11 @@ class KazooSession:
         return handle is not None and handle.is_connected
 
     @property
+    def heard_ns(self) -> int:
+        """The monotonic time of the last response in any session. An idle one has one every third of its timeout."""
+        return self._news.heard_ns
+
+    @property
     def is_overdue(self) -> bool:
         """Whether there has been no connection for a session timeout."""
         return not self.is_connected and self._now_ms() - self._disconnected_ms >= self.timeout_ms

@@ -3,22 +3,12 @@
 Two things are a sign that it has not: an in-sync follower on another machine fetches, or ZooKeeper's quorum confirms
 the session. ZooKeeper is asked only while those followers are silent. Once a session has expired, one follower proves
 nothing, since it may not have heard of the election yet. But a successor would stop fetching. So until the controller
-has sent new roles, the only sign is that all other replicas of all its partitions are in sync and fetch.
+has sent new roles, the only sign is that all other replicas of all its partitions are in sync and fetch, and no write
+is acknowledged before the ISR has it.
 
-| state         | condition                                                    | writes to replicated partitions |
-|---------------|--------------------------------------------------------------|---------------------------------|
-| `ALONE`       | No partition that it leads has such a follower.              | are appended                    |
-| `CONFIRMED`   | The last sign is more recent than `LEASE_MS`.                | are appended                    |
-| `UNCONFIRMED` | It is older, or the broker has only just begun to lead.      | are held                        |
-| `ISOLATED`    | It is older than the session timeout.                        | close their connections         |
-
-Holding a write is harmless, but closing a connection makes its client repeat the writes that were under way. So that
-waits until there is a successor to go to. In between, from `slow_limit_ms` on, the broker gives no offset that a
-successor may have passed.
-
-A thawed process reads its queued requests before any timer runs, so each request compares the clock with the last sign.
-It stays unconfirmed for at least `HOLD_MS`, which gives it the time to ask. `broker/requests/_isolated.py` has what
-happens to other requests than writes.
+A review collects the signs, and `deadlines.py` makes deadlines of them. A thawed process reads its queued requests
+before any timer runs, so each request compares those with the clock. Only a review finds the broker isolated, since
+that must not come early. `broker/requests/_isolated.py` has what happens to other requests than writes.
 """
 
 from __future__ import annotations
@@ -27,11 +17,21 @@ import logging
 import threading
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
-from enum import Enum, auto
 from functools import partial
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
+from odradek.broker.replication._leader.deadlines import (
+    FOREVER_NS,
+    LEASE_MS,
+    TICK_MS,
+    Deadlines,
+    Signs,
+    deadlines_of,
+    slow_limit_ms,
+    updated,
+)
 from odradek.broker.replication._leader.follower_signs import NEVER_NS, FollowerSigns, counts_from
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
@@ -42,48 +42,20 @@ from odradek.timer.timer import Timer
 
 logger = logging.getLogger("broker.replication.replica_manager")
 
-LEASE_MS: Final = 1_500
-"""With a fetch that waits for the default 500 ms, writes stop at most two seconds after a cut."""
-HOLD_MS: Final = 1_500
 SILENCE_MS: Final = 500
 """After so long without a follower's sign ZooKeeper is asked, and then at this interval."""
 OFFSET_WAIT_MS: Final = 1_000
 """A request for offsets waits at most this long for a sign."""
-TICK_MS: Final = 250
 MAX_HELD_BYTES: Final = 64 << 20
 """A request that does not fit closes its connection."""
 PROBLEM: Final = "isolated: no in-sync follower fetches, and ZooKeeper does not confirm the session"
 assert TICK_MS + SILENCE_MS < LEASE_MS, "a probe must be sent while its response can still extend the lease"
 
 _MS: Final = 1_000_000
-_FOREVER_NS: Final = 1 << 62
 _NOBODY: Final = -1
-
-
-class State(Enum):
-    ALONE = auto()
-    CONFIRMED = auto()
-    UNCONFIRMED = auto()
-    ISOLATED = auto()
-
-
-_WITHOUT_A_SIGN: Final = {
-    # The next state while the broker has patience, and afterwards.
-    State.ALONE: (State.UNCONFIRMED, State.UNCONFIRMED),
-    State.CONFIRMED: (State.UNCONFIRMED, State.UNCONFIRMED),
-    State.UNCONFIRMED: (State.UNCONFIRMED, State.ISOLATED),
-    State.ISOLATED: (State.UNCONFIRMED, State.ISOLATED),
-}
-_IN_DOUBT: Final = State.UNCONFIRMED, State.ISOLATED
-
-
-def slow_limit_ms(session_ms: int) -> int:
-    """A sign that took at most this long counts from its arrival.
-
-    A client of ZooKeeper may be silent for a third of its session timeout, so a successor can exist two thirds of it
-    after a cut. The lease of a slow sign has to end before that.
-    """
-    return max(0, min(session_ms // 3, 2 * session_ms // 3 - LEASE_MS - TICK_MS))
+_Deadline = Callable[[Deadlines], int]
+_WRITES: Final[_Deadline] = attrgetter("writes_ns")
+_OFFSETS: Final[_Deadline] = attrgetter("offsets_ns")
 
 
 class _Held(NamedTuple):
@@ -102,8 +74,10 @@ class Surroundings:
     """Asks ZooKeeper without waiting. The argument is called if the quorum confirms the session."""
     session_ms: Callable[[], int]
     """The session timeout that ZooKeeper has granted."""
+    heard_ns: Callable[[], int]
+    """When ZooKeeper last responded."""
     end_waits: Callable[[], None]
-    """It is called on the timer's thread, again and again while the broker is unconfirmed or isolated."""
+    """It is called on the timer's thread, again and again while the broker misses a sign."""
     timer: Timer
     clock: Clock
 
@@ -114,20 +88,19 @@ class Isolation:
     _around: Surroundings
 
     def __init__(self) -> None:
-        self.until_ns = _FOREVER_NS
-        """Before this time of the monotonic clock, no write needs `doubts`. Lock-free: it is replaced as a whole."""
-        self._offsets_until_ns = _FOREVER_NS
-        """The same for `doubts_offsets`."""
+        self.until_ns = FOREVER_NS
+        """Before this time of the monotonic clock, no write needs `doubts` or `awaits_isr`."""
         self.is_isolated = False
-        self._state = State.ALONE
+        self._deadlines: Deadlines | None = None
+        """None while no partition that it leads needs a sign. Lock-free, like the two above: each is replaced whole."""
+        self._signs: Signs | None = None
         self._lock = threading.Lock()
         self._machine: frozenset[int] = frozenset()
         self._is_open = self._is_watching = False
-        self._signs = FollowerSigns()
+        self._fetches = FollowerSigns()
         self._silent: set[int] = set()
         """The followers whose fetches the last review has missed."""
         self._probed_ns = self._confirmed_ns = NEVER_NS
-        self._patient_until_ns = NEVER_NS
         self._expired_epoch: int | None = None
         """The broker epoch of an expired session, until the controller has given roles to a later one."""
         self._held: list[_Held] = []
@@ -149,7 +122,7 @@ class Isolation:
         with self._lock:
             if self._is_watching:
                 return
-            self._is_watching, self.until_ns, self._offsets_until_ns = True, NEVER_NS, NEVER_NS
+            self._is_watching, self.until_ns = True, NEVER_NS
         self._tick_later()
 
     def note_roles(self, broker_epoch: int) -> None:
@@ -157,17 +130,19 @@ class Isolation:
         with self._lock:
             if broker_epoch != self._expired_epoch:
                 self._expired_epoch = None
+                if not self._is_watching:
+                    self.until_ns = FOREVER_NS
         self.review()
 
     def note_expiry(self, broker_epoch: int) -> None:
         """The session has ended. Call it before the next one begins."""
         with self._lock:
-            self._expired_epoch = broker_epoch
+            self._expired_epoch, self.until_ns = broker_epoch, NEVER_NS
         self.review()
 
     def note_fetch(self, fetch: Request, replica_id: int, max_wait_ms: int) -> None:
         if self._is_watching:
-            self._signs.note(fetch, replica_id, max_wait_ms)
+            self._fetches.note(fetch, replica_id, max_wait_ms)
             if replica_id in self._silent:  # lock-free: the set is replaced as a whole
                 self.review()
                 if replica_id in self._silent:  # this fetch proves nothing, but the next one will
@@ -190,8 +165,12 @@ class Isolation:
         self._end_waits()
 
     def _end_waits(self) -> None:
-        if self._state in _IN_DOUBT:
+        if self._misses_a_sign():
             self._around.end_waits()
+
+    def _misses_a_sign(self) -> bool:
+        """As of the last review."""
+        return (signs := self._signs) is not None and signs.missed_ns != FOREVER_NS
 
     # -- requests ----------------------------------------------------------------------------------------------------
 
@@ -205,37 +184,37 @@ class Isolation:
 
     def doubts(self, partition: Partition) -> bool:
         """Whether a write to the partition must go to `hold`."""
-        if not (self._is_watching and self.concerns(partition)) or self._around.clock.monotonic_ns() < self.until_ns:
-            return False
-        return self._is_in_doubt(partition)
+        return self._is_watching and self.concerns(partition) and self._has_passed(_WRITES, partition)
 
     def doubts_offsets(self, partition: Partition | None) -> bool:
         """Whether a successor may have passed the partition's offsets, so that a request must go to `hold_read`."""
         if partition is None or not (self._is_watching and self.is_replicated(partition)):
             return False
-        now_ns = self._around.clock.monotonic_ns()
-        if now_ns < self._offsets_until_ns:
-            return False
-        return self._is_in_doubt(partition) and now_ns >= self._offsets_until_ns  # its review can move the limit
+        return self._has_passed(_OFFSETS, partition)
 
-    def _is_in_doubt(self, partition: Partition) -> bool:
-        """Call it when the last sign seems too old. A review may find a later one."""
-        if self._state is State.CONFIRMED or (self._state is State.ALONE and self._followers_of(partition)):
-            self.review()
-        return self._state in _IN_DOUBT
+    def _has_passed(self, deadline: _Deadline, partition: Partition) -> bool:
+        if (deadlines := self._deadlines) is None:  # the partition may have got a follower since the last review
+            return bool(self._followers_of(partition))
+        return self._around.clock.monotonic_ns() >= deadline(deadlines)
+
+    def awaits_isr(self, partition: Partition) -> bool:
+        """Whether a write with `acks=1` must wait for the ISR, because a follower can be elected at any moment."""
+        return self._expired_epoch is not None and len(partition.isr_state.isr) > 1
 
     def hold(self, write: Request, timeout_ms: int) -> None:
         """The write is dispatched again if the doubt ends while its client waits. Otherwise its connection is closed.
 
         A `timeout_ms` that is not positive says nothing about how long the client waits.
         """
-        self._hold(_Held(write, write.received_ns + timeout_ms * _MS if timeout_ms > 0 else _FOREVER_NS, True))
+        self._hold(_Held(write, write.received_ns + timeout_ms * _MS if timeout_ms > 0 else FOREVER_NS, True))
 
     def hold_read(self, request: Request) -> None:
         """The request is dispatched again if a sign comes soon. Otherwise a tick closes its connection."""
         self._hold(_Held(request, self._around.clock.monotonic_ns() + (OFFSET_WAIT_MS - TICK_MS) * _MS, False))
 
     def _hold(self, held: _Held) -> None:
+        if not self._misses_a_sign():  # one may have come since the last review
+            self.review()
         with self._lock:
             if (end := self._end_of(held, self._around.clock.monotonic_ns())) is None:
                 if not self._held or self._held_bytes + held.request.size <= MAX_HELD_BYTES:
@@ -247,9 +226,9 @@ class Isolation:
 
     def _end_of(self, held: _Held, now_ns: int) -> Callable[[Request], None] | None:
         """What to do with the request, without the lock. None lets it wait."""
-        if now_ns >= held.deadline_ns or (held.is_write and self._state is State.ISOLATED):
+        if now_ns >= held.deadline_ns or (held.is_write and self.is_isolated):
             return Request.close_connection
-        if self._state in _IN_DOUBT and (held.is_write or now_ns >= self._offsets_until_ns):
+        if self._deadlines is not None and now_ns >= (_WRITES if held.is_write else _OFFSETS)(self._deadlines):
             return None
         return _resume
 
@@ -265,8 +244,8 @@ class Isolation:
         if not self._is_watching:
             return
         with self._lock:
-            now_ns, before, session_ms = self._around.clock.monotonic_ns(), self._state, self._around.session_ms()
-            signs = self._signs.by_replica(now_ns, session_ms * _MS, slow_limit_ms(session_ms) * _MS)
+            now_ns, session_ms = self._around.clock.monotonic_ns(), self._around.session_ms()
+            signs = self._fetches.by_replica(now_ns, session_ms * _MS, slow_limit_ms(session_ms) * _MS)
             sign_ns, is_probe_due = self._last_fetch_ns(signs, now_ns), False
             if sign_ns is not None and self._expired_epoch is not None:
                 sign_ns = self._fetched_by_all_ns(signs, now_ns)
@@ -274,37 +253,31 @@ class Isolation:
                 if is_probe_due := now_ns - max(sign_ns, self._probed_ns) >= SILENCE_MS * _MS:
                     self._probed_ns = now_ns
                 sign_ns = max(sign_ns, self._confirmed_ns)
-            state = self._judge(sign_ns, now_ns, session_ms)
-            ends = self._take_ended(now_ns)
+            was_isolated = self.is_isolated
+            self._judge(sign_ns, now_ns, session_ms)
+            is_isolated, ends = self.is_isolated, self._take_ended(now_ns)
         if is_probe_due:
             self._around.probe(partial(self._note_confirmation, now_ns))
         for end in ends:
             end()
-        if state is not before and state is State.ISOLATED:
+        if is_isolated and not was_isolated:
             logger.warning(
                 "this broker is %s. It may have been replaced, so it closes the connections of clients that write to "
                 "replicated partitions, wait on them or act in a group",
                 PROBLEM,
             )
-        elif state is not before and before is State.ISOLATED:
+        elif was_isolated and not is_isolated:
             logger.info("this broker is no longer isolated")
 
-    def _judge(self, sign_ns: int | None, now_ns: int, session_ms: int) -> State:
-        """Take the next state. `sign_ns` is None if no sign is needed."""
+    def _judge(self, sign_ns: int | None, now_ns: int, session_ms: int) -> None:
+        """`sign_ns` is None if no sign is needed."""
         if sign_ns is None:
-            state, self.until_ns, self._offsets_until_ns = State.ALONE, NEVER_NS, NEVER_NS
+            self._signs, self._deadlines, self.is_isolated = None, None, False
         else:
-            self.until_ns = sign_ns + LEASE_MS * _MS
-            self._offsets_until_ns = sign_ns + max(LEASE_MS, slow_limit_ms(session_ms)) * _MS
-            since_ns = now_ns if self._state is State.ALONE else sign_ns  # a new leader has had no sign yet
-            noticed_ns = NEVER_NS if self._state in _IN_DOUBT else now_ns
-            patience = self._patient_until_ns, since_ns + session_ms * _MS, noticed_ns + HOLD_MS * _MS
-            self._patient_until_ns = max(patience)
-            state = _WITHOUT_A_SIGN[self._state][now_ns >= self._patient_until_ns]
-            if now_ns < self.until_ns:
-                state = State.CONFIRMED
-        self._state, self.is_isolated = state, state is State.ISOLATED
-        return state
+            self._signs = updated(self._signs, sign_ns, self._around.heard_ns(), now_ns, session_ms)
+            self._deadlines = deadlines_of(self._signs, session_ms)
+            self.is_isolated = now_ns >= self._deadlines.connections_ns
+        self.until_ns = self._deadlines.writes_ns if self._deadlines and self._expired_epoch is None else NEVER_NS
 
     def _last_fetch_ns(self, signs: dict[int, int], now_ns: int) -> int | None:
         """Of the in-sync followers; None if there are none. The search ends at the first that is not silent."""

@@ -9,12 +9,14 @@
 
 A held request blocks its connection, and is later dispatched again whole. So the decision comes before any of its
 partitions is appended, and before any request behind it is gathered.
+
+After the expiry of the broker's session, the gate also makes a request with `acks=1` one with `acks=all`.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -36,6 +38,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger("broker.replication.replica_manager")
 
 _ROOM: Final = "room"
+_ISR_WAIT_MS: Final = 30_000
+"""For a request with `acks=1` that names no timeout, since it expects no wait."""
 
 
 class Obstacle(NamedTuple):
@@ -79,7 +83,8 @@ class Gate:
         return None
 
     def passes(self, produce: Produce) -> bool:
-        """Whether the request meets no obstacle. If it meets one, nothing has changed."""
+        """Whether the request meets no obstacle. If it meets one, nothing else has changed."""
+        self._raise_acks(produce)
         return not (self._is_doubted(produce) or self._obstacles(produce))
 
     def holds(self, produce: Produce) -> bool:
@@ -87,6 +92,7 @@ class Gate:
         if self._is_doubted(produce):
             self._isolation.hold(produce.request, produce.timeout_ms)
             return True
+        self._raise_acks(produce)
         if not (obstacles := self._obstacles(produce)):
             return False
         causes = {each.key: each.has_ended for each in obstacles.values()}
@@ -104,8 +110,11 @@ class Gate:
         return False
 
     def _is_doubted(self, produce: Produce) -> bool:
-        partitions = (route.partition for topic in produce.topics for route in topic.batches)
-        return produce.acks != 0 and any(map(self._isolation.doubts, filter(None, partitions)))
+        return produce.acks != 0 and any(map(self._isolation.doubts, _partitions_of(produce)))
+
+    def _raise_acks(self, produce: Produce) -> None:
+        if produce.acks == 1 and any(map(self._isolation.awaits_isr, _partitions_of(produce))):
+            produce.acks, produce.timeout_ms = -1, produce.timeout_ms if produce.timeout_ms > 0 else _ISR_WAIT_MS
 
     def _obstacles(self, produce: Produce) -> dict[Route, Obstacle]:
         """A request that has none counts as passed."""
@@ -118,6 +127,10 @@ class Gate:
         if not found:
             self._passed_bytes += size
         return found
+
+
+def _partitions_of(produce: Produce) -> Iterator[Partition]:
+    return filter(None, (route.partition for topic in produce.topics for route in topic.batches))
 
 
 def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce) -> bool:

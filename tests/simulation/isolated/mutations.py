@@ -29,6 +29,11 @@ def zookeeper_is_not_asked(patch):
     patch.setattr(SimSession, "probe", lambda *_: None)
 
 
+@mutation(Invariant.STEPPING_BACK)
+def no_write_awaits_the_isr(patch):
+    patch.setattr(Isolation, "awaits_isr", lambda *_: False)
+
+
 if __name__ == "__main__":
     fix_hashes(__spec__.name)
     import_tiering()

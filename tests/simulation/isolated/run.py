@@ -1,19 +1,23 @@
 """A leader is cut off, lost or frozen while producers write with `acks=1`, between faults that must not isolate it.
 
-A cut may lose the records of its first two seconds. No record that is sent to a lost or frozen leader may be lost.
+A cut may lose the records of its first two seconds, and the loss of ZooKeeper those of two seconds after the election.
+No record may be lost that is sent to a lost or frozen leader, or to one that knows of its expiry.
 """
 
 from collections import Counter
 
+from odradek.broker.replication._leader.deadlines import HOLD_MS, LEASE_MS
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.isolated.site import CONFIG, IsolatedSite, PatientWriter
 from tests.simulation.planned.site import BROKERS
 from tests.simulation.real.brokers import SESSION_MS, Cluster
+from tests.simulation.real.sessions import ZOOKEEPER
 from tests.simulation.seeds import run_seed
 from tests.simulation.tiered.run import import_tiering
 
 BOUND_MS = 2_000
 ISOLATED_WITHIN_MS = SESSION_MS + 1_200
+REPLACED_AND_ISOLATED_WITHIN_MS = max(SESSION_MS // 3, LEASE_MS + HOLD_MS) + 1_200
 _NETWORK_MS = 100
 
 
@@ -33,7 +37,8 @@ class Run:
             writer.start()
         site.pause(500)
         harmless = [self.nothing, self.short_freeze, self.short_cut, self.no_replication, self.controller_lost]
-        for fault in site.shuffled([self.cut, self.loss, self.freeze, *site.rng.sample(harmless, 2)]):
+        harmful = [self.cut, self.loss, self.freeze, self.only_zookeeper_lost, self.late_session]
+        for fault in site.shuffled([*harmful, *site.rng.sample(harmless, 2)]):
             self.counts[fault.__name__.replace("_", " ")] += 1
             self.suffer(fault)
         self.suffer(self.no_zookeeper)
@@ -85,6 +90,27 @@ class Run:
         self.cluster.runtime.pause(self.cluster.brokers[leader].process)
         self.until_replaced(leader)
         return 0
+
+    def only_zookeeper_lost(self, leader):
+        site, began_ms = self.site, self.cluster.runtime.now_ms()
+        site.separate(leader, ZOOKEEPER)
+        site.wait(lambda: site.state.leader != leader)
+        elected_ms = self.cluster.runtime.now_ms()
+        site.pause(REPLACED_AND_ISOLATED_WITHIN_MS)
+        if not site.is_isolated(leader):
+            raise InvariantBroken(Invariant.STEPPING_BACK, f"broker {leader} does not notice that it is replaced")
+        return elected_ms - began_ms + BOUND_MS + _NETWORK_MS
+
+    def late_session(self, leader):
+        """The leader hears of its expiry before the controller does."""
+        site = self.site
+        site.delay_session(leader, site.rng.choice((500, 2_000, 2 * SESSION_MS)))
+        self.cluster.net.watch_delay_ms |= {f"broker-{each}": _NETWORK_MS for each in BROKERS}
+        self.cluster.zookeeper.expire(self.cluster.brokers[leader].session.session_id)
+        self.until_replaced(leader)
+        self.cluster.net.watch_delay_ms.clear()
+        site.wait(lambda: not self.cluster.brokers[leader].session.expired)
+        return None
 
     # These must close no connection and lose nothing.
 

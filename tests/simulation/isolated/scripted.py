@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from odradek.controller.event_manager import ControllerState
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
-from tests.simulation.isolated.site import IsolatedSite
+from tests.simulation.isolated.site import IsolatedSite, PatientWriter
 from tests.simulation.planned import test_drains
 from tests.simulation.real.client import Client
 from tests.simulation.real.history import History
@@ -31,6 +31,19 @@ class Scripted(IsolatedSite, test_drains.Scripted):
     def keep_sessions(self):
         """The servers end no session, whatever timeout they have granted."""
         self.patch(self.cluster.zookeeper, "expire", lambda _: None)
+
+    def lost_during(self, fault):
+        """Returns when each record with `acks=1` was sent that is acknowledged during the call, and lost."""
+        writer = PatientWriter(self.cluster, "writer", 50)
+        writer.start()
+        self.pause(500)
+        fault()
+        self.heal()
+        writer.stopping = True
+        self.wait(lambda: writer.done)
+        self.rest()
+        served = set(self.served())
+        return [writer.sent_ms[each] for each in writer.acknowledged if each not in served]
 
     def announce_next_epoch(self, number):
         """The broker gets the metadata of an election, but not its role."""

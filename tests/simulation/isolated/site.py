@@ -52,6 +52,19 @@ class IsolatedSite(PlannedSite):
             self.separate(number, ZOOKEEPER)
             self.cluster.brokers[number].session.timeout_ms = 1 << 30
 
+    def delay_session(self, number, ms):
+        """The broker hears of an expiry at once, but its next session takes this long."""
+        zookeeper, session = self.cluster.zookeeper, self.cluster.brokers[number].session
+        open_session = zookeeper.open
+
+        def open_late(client):
+            if client is session:
+                self.patch(zookeeper, "open", open_session)
+                self.cluster.runtime.sleep(ms)
+            return open_session(client)
+
+        self.patch(zookeeper, "open", open_late)
+
     def heal(self):
         self.cluster.heal()
         for broker in self.cluster.brokers.values():

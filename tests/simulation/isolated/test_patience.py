@@ -74,6 +74,39 @@ def test_the_broker_closes_connections_a_session_after_its_last_sign(long_sessio
     assert site.is_isolated(1)
 
 
+def test_a_leader_that_has_lost_only_zookeeper_closes_them_a_third_of_a_session_after_its_replacement(long_session):
+    site = long_session
+    writer = load(site)
+    site.separate(1, "zookeeper")
+    assert longest_wait_ms(site, writer, 17_500) < 500
+    site.wait(lambda: site.state.leader != 1)
+    site.pause(5_400)
+    assert (site.is_isolated(1), writer.closed) == (False, 0)
+    site.pause(1_500)
+    assert (site.is_isolated(1), writer.closed > 0) == (True, True)
+
+
+def test_a_new_session_does_not_end_that_isolation(long_session):
+    site = long_session
+    site.separate(1, "zookeeper")
+    site.wait(lambda: site.state.leader != 1)
+    site.wait(lambda: site.is_isolated(1))
+    site.heal()
+    site.cluster.cut("broker-4", "broker-1")
+    site.pause(2_000)
+    assert (site.is_isolated(1), len(site.lines)) == (True, 1)
+
+
+def test_a_leader_that_zookeeper_answers_too_slowly_for_a_sign_waits_a_whole_session(long_session):
+    site = long_session
+    site.patch(SimSession, "probe", lambda *_: None)
+    site.separate(1, "broker-2", "broker-3")
+    site.pause(17_900)
+    assert not site.is_isolated(1)
+    site.pause(1_000)
+    assert site.is_isolated(1)
+
+
 def test_a_thawed_broker_has_time_to_ask(site):
     site.keep_sessions()
     site.cluster.runtime.pause(site.cluster.brokers[1].process)
@@ -192,6 +225,42 @@ def test_a_leader_goes_on_after_an_expiry_while_all_its_replicas_fetch(site):
     assert longest_wait_ms(site, writer, 15_000) < 500
     assert site.cluster.brokers[1].server.context.broker_epoch > epoch
     assert (writer.closed, site.lines) == (0, [])
+
+
+def test_a_leader_whose_next_session_is_late_loses_no_record(site):
+    def expire_all_at_once():
+        site.delay_session(1, 12_000)
+        for number in site.up:
+            site.cluster.brokers[number].session.sync_ms = 300
+            site.cluster.zookeeper.expire(site.cluster.brokers[number].session.session_id)
+        site.wait(lambda: site.state.leader != 1)
+        site.pause(12_000)
+
+    assert site.lost_during(expire_all_at_once) == []
+
+
+@pytest.mark.parametrize("timeout_ms", [30_000, 0])
+def test_a_write_waits_for_the_isr_until_the_roles_have_come(site, timeout_ms):
+    site.cluster.cut("broker-4", "broker-1")
+    site.patch(site.active._brokers, "_failed", lambda *_: None)  # so broker 1 goes on leading
+    site.cluster.zookeeper.expire(site.cluster.brokers[1].session.session_id)
+    site.pause(500)
+    site.delay(ReplicaFetcher, "_fetch", 600)
+    site.write(b"makes the followers slow", wait_ms=50)
+    waiting = site.write(b"waiting", wait_ms=200, timeout_ms=timeout_ms)
+    assert (waiting.codes, site.log(1).log_end_offset) == (None, 3)
+    assert (site.answer(waiting).codes, site.log(2).log_end_offset, site.log(3).log_end_offset) == (set(), 3, 3)
+    site.heal()
+    site.pause(1_000)
+    site.write(b"makes the followers slow", wait_ms=50)
+    assert site.write(b"at once").codes == set()
+
+
+def test_a_leader_that_is_alone_in_its_isr_takes_such_a_write_below_min_insync_replicas(site):
+    site.stop(2, 3)
+    expire_all(site)
+    site.pause(500)
+    assert site.write(b"late").codes == set()
 
 
 def test_it_stops_when_one_of_them_falls_silent(site):

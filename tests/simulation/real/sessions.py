@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
@@ -36,6 +36,9 @@ class SimSession(ModelSession):
         self.probes = 0
         self._renewing = False
         self._heard_ms = net.runtime.now_ms()
+        self._waited_ms: Counter[object] = Counter()
+        self.sync_ms = 0
+        """A submission with a transaction takes this much longer. Only this time counts in `waited_ns`."""
         self._wire = Condition()
         super().__init__(server)
         self.events = Events(self)
@@ -50,6 +53,13 @@ class SimSession(ModelSession):
     @property
     def is_overdue(self) -> bool:
         return self._is_cut() and self._net.runtime.now_ms() - self._heard_ms >= self.timeout_ms
+
+    @property
+    def heard_ns(self) -> int:
+        return self._heard_ms * 1_000_000
+
+    def waited_ns(self) -> int:
+        return self._waited_ms[self._net.runtime.current] * 1_000_000
 
     @property
     def credentials(self) -> tuple[int, bytes]:
@@ -110,6 +120,9 @@ class SimSession(ModelSession):
         owner = self._net.runtime
         belongs_to = self.session_id
         owner.sleep(self._net.delay())
+        if self.sync_ms and any(isinstance(each, Multi) for each in requests):
+            self._waited_ms[owner.current] += self.sync_ms
+            owner.sleep(self.sync_ms)
         answers: list[Response] = []
         for request in requests:
             while self._is_cut() and not self._closed and not self.expired:
