@@ -33,8 +33,6 @@ class Timing:
     long_wait_ms: int = 0
     call_in: Callable[[int, Callable[[], None]], object] = lambda delay_ms, call: None
     """Has the event thread make the call."""
-    pause: Callable[[int], None] = lambda duration_ms: None
-    """Lets the event thread stand still."""
 
 
 class Ballots:

@@ -26,7 +26,6 @@ from operator import attrgetter
 from typing import Any, ClassVar, Final, NamedTuple
 
 from odradek.controller import outgoing_requests
-from odradek.controller._outbox import Outbox
 from odradek.controller._reply import Reply
 from odradek.controller.broker_channels import BrokerChannels
 from odradek.controller.config import ControllerConfig
@@ -131,13 +130,11 @@ class Drains:
         config: ControllerConfig,
         context: ControllerContext,
         channels: BrokerChannels,
-        outbox: Outbox,
         enqueue: Callable[[str, ControllerState, Callable[[], None]], None],
     ) -> None:
         self._config = config
         self._context = context
         self._channels = channels
-        self._outbox = outbox
         self._put = enqueue
         self._plans: list[_Progress] = []
         self._numbers = count(1)
@@ -179,20 +176,10 @@ class Drains:
         """Those that wait for a broker."""
         return [run.plan for run in self._plans]
 
-    def await_brokers(self, plan: Plan, silent: set[int], reply: Reply[Any]) -> None:
-        """Sends `reply` once these brokers have applied all that they were sent so far, or after `LIMIT_MS`.
-
-        Each that has done so is removed from `silent`.
-        """
+    def suspend(self, plan: Plan, reply: Reply[Any]) -> Callable[[], None]:
+        """The plan waits for something else than a drain. Any thread may call the result, which has `reply` sent."""
         self._plans.append(run := _Progress(plan, reply))
-
-        def note(broker: int) -> None:
-            silent.discard(broker)
-            if not silent:
-                self._end(run)
-
-        self._later(run, "PortionEnded", partial(self._end, run), LIMIT_MS)
-        self._outbox.ask(sorted(silent), lambda it, _: self._enqueue(run, f"PortionApplied({it})", partial(note, it)))
+        return partial(self._enqueue, run, "PlanResumed", partial(self._end, run))
 
     def abandon_all(self) -> None:
         plans, self._plans = self._plans, []

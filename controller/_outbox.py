@@ -99,11 +99,16 @@ class Outbox:
         self, brokers: list[int], answered: Callable[[int, UpdateMetadataResponse], None], *, for_activity: bool = False
     ) -> None:
         """Send them just the list of brokers, at once. `answered` is called on a channel's thread."""
+
+        def on_response(broker: int, response: UpdateMetadataResponse) -> None:
+            self._handlers.update_metadata(broker, response)
+            answered(broker, response)
+
         version = self._config.update_metadata_version
         for broker, request in outgoing_requests.update_metadata(version, self._config, self._context, brokers, ()):
             if for_activity and broker in self._context.ballots.reporting:
                 request.unknown_tags = MARK
-            self._channels.send(broker, request, version, partial(answered, broker))
+            self._channels.send(broker, request, version, partial(on_response, broker))
 
     def _send_leader_and_isr(self, broker: int, states: list[LeaderAndIsrPartitionState]) -> None:
         version = self._config.leader_and_isr_version

@@ -1,43 +1,51 @@
 """Divides much work into portions, so that a busy partition does not wait for thousands of quiet ones.
 
-The coordinators' partitions come first, and then those that were written last. The brokers tell which those are, in
-their responses to an UpdateMetadata request. That only orders the work, so a missing response costs nothing but time.
+The coordinators' partitions come first, and then those that were written last, as far as a `Survey` has told by then.
+Each portion costs a round of ZooKeeper's syncs, so portions grow, and the more the slower those are.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterable, Iterator, Sized
 from math import inf
-from typing import Final
+from typing import Final, NamedTuple
 
+from odradek.controller._drains import DRAIN_MS
 from odradek.controller._internal_topics import INTERNAL_TOPICS
+from odradek.controller._survey import Survey
 from odradek.controller.core import ControllerCore
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Activity, carried
-from odradek.network.protocol.messages.update_metadata import UpdateMetadataResponse
 
 SIZE: Final = 200
-"""The election of so many partitions fits into their drain."""
-_WAIT_MS: Final = 200
-"""The first portion waits at most this long for a response from any one replica of each partition."""
-_LOOK_MS: Final = 2
+"""Of the first portion. The election of so many partitions fits into their drain."""
+_SLOW_NS: Final = DRAIN_MS * 1_000_000
+"""A portion is slow if it has waited for ZooKeeper so long that no drain can have lasted."""
+
+
+class Growth(NamedTuple):
+    """By what factor a portion is larger than the one before it."""
+
+    after_quick: int
+    after_slow: int
+
+
+def are_many(partitions: Sized) -> bool:
+    """Whether they need more than one portion."""
+    return len(partitions) > SIZE
 
 
 class Portions:
-    """The partitions that are left. Only the event thread uses it. What fits into one portion asks no broker."""
+    """The partitions that are left. Only the event thread uses it."""
 
-    def __init__(self, core: ControllerCore, partitions: Collection[TopicPartition]) -> None:
-        self._context = core.context
-        self._left = sorted(partitions)
-        self._responses: dict[int, UpdateMetadataResponse] = {}
-        """Lock-free: each channel's thread adds its own."""
-        self._roles_epochs: dict[int, int] = {}
-        """Of the brokers whose responses have been read."""
+    def __init__(
+        self, core: ControllerCore, partitions: Iterable[TopicPartition], survey: Survey, growth: Growth
+    ) -> None:
+        self._waited_ns, self._survey, self._growth = core.zk.session.waited_ns, survey, growth
+        self._size, self._began_ns = 0, 0
+        self._read: set[int] = set()
+        """The brokers whose responses are in `_ages_ms`."""
         self._ages_ms: dict[TopicPartition, int] = {}
-        if len(self._left) > SIZE:
-            core.batch.outbox.ask(self._context.registered_ids, self._responses.__setitem__, for_activity=True)
-            self._sort()
-            self._await_responses()
+        self._left = sorted(partitions, key=self._rank)
 
     def __bool__(self) -> bool:
         return bool(self._left)
@@ -47,40 +55,25 @@ class Portions:
 
     def take(self) -> list[TopicPartition]:
         self._read_responses()
-        portion, self._left = self._left[:SIZE], self._left[SIZE:]
+        is_slow = self._waited_ns() - self._began_ns >= _SLOW_NS
+        self._size = self._size * (self._growth.after_slow if is_slow else self._growth.after_quick) or SIZE
+        self._began_ns = self._waited_ns()
+        portion, self._left = self._left[: self._size], self._left[self._size :]
         return portion
 
     def take_all(self) -> list[TopicPartition]:
         rest, self._left = self._left, []
         return rest
 
-    def has_roles(self, broker: int) -> bool:
-        """Whether it needs none, or has said that a controller has told it all its partitions since it registered."""
-        self._read_responses()
-        return (
-            not self._context.by_broker.get(broker)
-            or self._roles_epochs.get(broker) == self._context.brokers[broker].epoch
-        )
-
-    def _await_responses(self) -> None:
-        context = self._context
-        telling = context.ballots.reporting & context.brokers.keys()
-        witnesses = list(filter(None, map(telling.intersection, set(map(context.replicas, self._left)))))
-        for _ in range(_WAIT_MS // _LOOK_MS):
-            if not any(each.isdisjoint(self._responses.copy()) for each in witnesses):
-                return
-            context.ballots.timing.pause(_LOOK_MS)
-
     def _read_responses(self) -> None:
-        for broker in self._responses.copy().keys() - self._roles_epochs.keys():
-            activity = carried(self._responses[broker], Activity) or Activity()
-            self._roles_epochs[broker] = activity.roles_epoch
-            for topic in activity.topics:
-                for number, age_ms in zip(topic.partitions, topic.ages_ms, strict=False):
-                    partition = TopicPartition(topic.topic, number)
-                    self._ages_ms[partition] = min(age_ms, self._ages_ms.get(partition, age_ms))
-            self._sort()
+        if not (unread := self._survey.responses.copy().keys() - self._read):
+            return
+        for topic in (topic for broker in unread for topic in self._survey.responses[broker].topics):
+            for number, age_ms in zip(topic.partitions, topic.ages_ms, strict=False):
+                partition = TopicPartition(topic.topic, number)
+                self._ages_ms[partition] = min(age_ms, self._ages_ms.get(partition, age_ms))
+        self._read |= unread
+        self._left.sort(key=self._rank)
 
-    def _sort(self) -> None:
-        ages_ms = self._ages_ms
-        self._left.sort(key=lambda each: (each.topic not in INTERNAL_TOPICS, ages_ms.get(each, inf), each))
+    def _rank(self, partition: TopicPartition) -> tuple[bool, float, TopicPartition]:
+        return partition.topic not in INTERNAL_TOPICS, self._ages_ms.get(partition, inf), partition

@@ -7,31 +7,30 @@ portion unanswered, once its patience is over, or once all their brokers are sto
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
+from collections.abc import Iterator
 from typing import Any, Final
 
-from odradek.controller._drains import Plan
-from odradek.controller._portions import Portions
+from odradek.controller._drains import LIMIT_MS, Plan
+from odradek.controller._portions import Growth, Portions, are_many
 from odradek.controller._reply import Reply
+from odradek.controller._survey import Survey
 from odradek.controller.core import ControllerCore
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 PATIENCE_MS: Final = 20_000
 """It is at most two thirds of the time for which a broker waits for its controlled shutdown."""
+_GROWTH: Final = {False: Growth(after_quick=1, after_slow=8), True: Growth(after_quick=1, after_slow=1)}
+"""By `can_wait`. A larger portion would outlast its drain."""
 
 
 class Series(Plan):
     """The methods of `Plan` concern the current `portion`."""
 
-    _left: Portions
-
     def __init__(self, core: ControllerCore) -> None:
         self._core = core
         self.portion: list[TopicPartition] = []
         self._replies: list[Reply[Any]] = []
-        self._until_ms = 0
 
     def wanted(self) -> list[TopicPartition]:
         """The partitions of all portions. This may refuse the request by raising."""
@@ -49,36 +48,35 @@ class Series(Plan):
 
     def start(self, reply: Reply[Any]) -> bool:
         """Returns whether the plan goes on in later events. Only then is `reply` sent at its end, or abandoned."""
-        self._left, self._replies = Portions(self._core, self.wanted()), [reply]
-        self._until_ms = self._now_ms() + min(PATIENCE_MS, 2 * self._core.config.controller_socket_timeout_ms // 3)
-        return self._begin_portion(set())
+        steps: Iterator[bool]
+        resume = Reply(lambda: next(steps, False), self._after_step, self._refuse, reply.when_moved)
+        self._replies, steps = [reply], self._steps(resume)
+        return resume.work()
 
     def join(self, reply: Reply[Any]) -> None:
         self._replies.append(reply)
 
-    # Each of the two steps returns whether the plan waits for a broker.
-
-    def _begin_portion(self, silent: set[int]) -> bool:
-        """The `silent` brokers have not applied the last one."""
-        if not self._left:
-            return False
-        is_needless = not any(map(self._core.context.online_replicas, self._left))
-        is_hurried = is_needless or silent & self.awaited() or self._now_ms() >= self._until_ms
-        self.portion = self._left.take_all() if is_hurried and not self.can_wait else self._left.take()
-        return bool(self._core.drains.begin(self, self._then(self._end_portion))) or self._end_portion()
-
-    def _end_portion(self) -> bool:
-        self.end_portion()
-        if not self._left:
-            return False
-        silent = {broker for each in self.portion for broker in self._core.context.replicas(each)} & self.awaited()
-        if not silent:
-            return self._begin_portion(silent)
-        self._core.drains.await_brokers(self, silent, self._then(partial(self._begin_portion, silent)))
-        return True
-
-    def _then(self, step: Callable[[], bool]) -> Reply[bool]:
-        return Reply(step, self._after_step, self._refuse, self._replies[0].when_moved)
+    def _steps(self, resume: Reply[bool]) -> Iterator[bool]:
+        """It yields True whenever it waits for brokers, and goes on in the event that sends `resume`."""
+        core, context, drains = self._core, self._core.context, self._core.drains
+        wanted, activity = self.wanted(), Survey(core)
+        if are_many(wanted):
+            activity.await_activity(context.brokers, wanted, drains.suspend(self, resume))
+            yield True
+        left, silent = Portions(core, wanted, activity, _GROWTH[self.can_wait]), set[int]()
+        until_ms = self._now_ms() + min(PATIENCE_MS, 2 * core.config.controller_socket_timeout_ms // 3)
+        while left:
+            is_needless = not any(map(context.online_replicas, left))
+            is_hurried = is_needless or silent & self.awaited() or self._now_ms() >= until_ms
+            self.portion = left.take_all() if is_hurried and not self.can_wait else left.take()
+            if drains.begin(self, resume):
+                yield True
+            self.end_portion()
+            silent = {broker for each in self.portion for broker in context.replicas(each)} & self.awaited()
+            if left and silent:
+                (applied := Survey(core)).await_brokers(silent, LIMIT_MS, drains.suspend(self, resume))
+                yield True
+                silent -= applied.responses.copy().keys()
 
     def _after_step(self, is_waiting: bool) -> None:
         while self._replies and not is_waiting:

@@ -26,7 +26,10 @@ UNKNOWN_BROKER_EPOCH = -1
 
 
 class Shutdown(Series):
-    """One ControlledShutdown request. See `BrokerChanges.controlled_shutdown` for its arguments and errors."""
+    """One ControlledShutdown request. `together` has the epochs of the brokers that stop with this one.
+
+    Its steps raise `ControllerMovedError` if this is not the controller, and `ApiError`.
+    """
 
     state = ControllerState.CONTROLLED_SHUTDOWN
 

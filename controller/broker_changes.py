@@ -7,10 +7,10 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 
 from odradek.controller._departures import take_offline
+from odradek.controller._portions import are_many
 from odradek.controller._replica_reports import take_reports
-from odradek.controller._shutdowns import UNKNOWN_BROKER_EPOCH as UNKNOWN_BROKER_EPOCH
-from odradek.controller._shutdowns import Shutdown
-from odradek.controller._term import ChangeWatches
+from odradek.controller._survey import Survey
+from odradek.controller._term import ChangeWatches, enqueue_in_term
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.reassignment import Reassignment
@@ -95,8 +95,11 @@ class BrokerChanges:
 
     # -- events --------------------------------------------------------------------------------------------------------
 
-    def brokers_changed(self) -> None:
-        """Registrations came or went below `/brokers/ids`."""
+    def brokers_changed(self, survey: Survey | None = None) -> None:
+        """Registrations came or went below `/brokers/ids`.
+
+        If that concerns many partitions, nothing changes yet. The event is repeated with a survey of the busy ones.
+        """
         core, context = self._core, self._core.context
         current = self.read_all()
         new = sorted(current.keys() - context.brokers.keys())
@@ -106,6 +109,12 @@ class BrokerChanges:
             for broker in current.keys() & context.brokers.keys()
             if current[broker].epoch > context.brokers[broker].epoch
         )
+        partitions = {each for broker in (*dead, *bounced) for each in context.by_broker.get(broker, ())}
+        if survey is None and are_many(partitions):
+            repeat = partial(self.brokers_changed, survey := Survey(core))
+            then = partial(enqueue_in_term, core, "BrokerChange", ControllerState.BROKER_CHANGE, repeat)
+            survey.await_activity(context.brokers.keys() - {*dead, *bounced}, partitions, then)
+            return
         logger.info("Newly added brokers: %s, deleted brokers: %s, bounced brokers: %s", new, dead, bounced)
         reporting = context.ballots.reporting
         if new or bounced:
@@ -123,12 +132,12 @@ class BrokerChanges:
             self._started(new)
         if bounced:
             self._forget(bounced)
-            self._failed(bounced)
+            self._failed(bounced, survey)
             context.brokers.update({broker: current[broker] for broker in bounced})
             self._started(bounced)
         if dead:
             self._forget(dead)
-            self._failed(dead)
+            self._failed(dead, survey)
         self._announce_beside(reporting ^ context.ballots.reporting)
 
     def _announce_beside(self, brokers: Collection[int]) -> None:
@@ -194,27 +203,6 @@ class BrokerChanges:
             self._replicas_offline([PartitionReplica(partition, broker) for partition in newly])
         take_reports(self._core, self._reassignment, broker, carried(response, Reports))
 
-    def controlled_shutdown(
-        self,
-        broker: int,
-        broker_epoch: int,
-        together: Mapping[int, int] | None = None,
-        *,
-        _drained: Collection[TopicPartition] = (),
-    ) -> list[TopicPartition]:
-        """Move leadership away from a broker that wants to stop, without a drain; returns what it still leads.
-
-        `together` has the epochs of the brokers that stop with it. They get no leadership. A partition is not
-        returned if all its other replicas are stopping or down: no retry would move it.
-
-        Raises `ControllerMovedError` if this is not the controller, and `ApiError`.
-        """
-        shutdown = Shutdown(self._core, broker, broker_epoch, together or {})
-        shutdown.portion = shutdown.wanted()
-        shutdown.begin(_drained)
-        shutdown.end_portion()
-        return shutdown.remaining()
-
     # -- consequences --------------------------------------------------------------------------------------------------
 
     def _forget(self, brokers: Collection[int]) -> None:
@@ -242,24 +230,28 @@ class BrokerChanges:
             self._deletion.resume_for(waiting)
         self.watch(brokers)
 
-    def _failed(self, brokers: Sequence[int]) -> None:
+    def _failed(self, brokers: Sequence[int], survey: Survey | None) -> None:
         context = self._core.context
         logger.info("Broker failure callback for %s", list(brokers))
         for broker in brokers:
             context.offline_dirs.pop(broker, None)
             context.shutting_down.discard(broker)
-        self._replicas_offline(context.replicas_on(brokers))
+        self._replicas_offline(context.replicas_on(brokers), survey)
         # After the elections, which this would delay. Those that need it wait for reports, and these come later.
         last_runs = read_registrations(self._core.zk, context.ballots.reporting.intersection(brokers))
         for broker in brokers:
             context.ballots.note_stopped(broker, last_runs.get(broker))
         self.unwatch(brokers)
 
-    def _replicas_offline(self, replicas: Sequence[PartitionReplica]) -> None:
+    def _replicas_offline(self, replicas: Sequence[PartitionReplica], survey: Survey | None = None) -> None:
         core, context = self._core, self._core.context
         deleting = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
         kept = [item for item in replicas if not context.is_queued_for_deletion(item.partition.topic)]
-        is_announced = take_offline(core, kept)
+        if survey is None:
+            survey = Survey(core)
+            if are_many(kept):  # a log directory has failed; the responses order all portions but the first
+                survey.ask_all()
+        is_announced = take_offline(core, kept, survey)
         if deleting:
             self._deletion.fail_replicas(deleting)
         if not is_announced:

@@ -18,6 +18,7 @@ from odradek.controller._departures import take_offline
 from odradek.controller._first_states import derive_partition_states, derive_replica_states
 from odradek.controller._replica_reports import elect_waiting
 from odradek.controller._restores import void_declared, void_remaining
+from odradek.controller._survey import Survey
 from odradek.controller._term import enqueue_in_term
 from odradek.controller.broker_changes import BrokerChanges
 from odradek.controller.broker_channels import BrokerChannels
@@ -49,7 +50,6 @@ from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrRespons
 from odradek.network.protocol.messages.stop_replica import StopReplicaResponse
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataResponse
 from odradek.timer.chance import Chance
-from odradek.timer.clock import pause
 from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.worker import Workers
 
@@ -104,7 +104,7 @@ class Controller(ControllerRequests):
         self._on_new_broker_epoch = on_new_broker_epoch
         self._events = ControllerEventManager(clock, self._event_failed, metrics, zk.session.waited_ns, workers)
         wait_ms = config.odradek_election_wait_ms
-        timing = Timing(clock.monotonic_ms, clock.wall_ms, self._elect_in, wait_ms, self._events._call_in, self._pause)
+        timing = Timing(clock.monotonic_ms, clock.wall_ms, self._elect_in, wait_ms, self._events._call_in)
         self.context = context = ControllerContext(timing)
         batch = RequestBatch(
             config,
@@ -243,15 +243,15 @@ class Controller(ControllerRequests):
         zk.delete_log_dir_events(zk.log_dir_event_names(), core.fence)
         zk.delete_isr_changes(zk.isr_change_names(), core.fence)
         self._brokers.take_over()
+        self._channels.start(context.brokers.values())
+        (survey := Survey(core)).ask_all()  # the brokers respond while the partitions are read
         make_up_for(context, zk, void_declared(core, self._topics.load()))
         self._brokers.watch(context.brokers)
-        self._channels.start(context.brokers.values())
         waiting, ineligible = self._pending_deletions()
         self._deletion.init(waiting, ineligible)
-        core.send_update_metadata()
         derive_partition_states(context)
         online, offline = derive_replica_states(context)
-        take_offline(core, offline, untold=online)
+        take_offline(core, offline, survey, untold=online)
         started = self._reassignment.from_znode()
         self._reassignment.resume(lambda partition, _: partition not in started)
         self._deletion.resume()
@@ -477,11 +477,6 @@ class Controller(ControllerRequests):
 
     def _putter(self, name: str, state: ControllerState, process: Callable[[], object]) -> Callable[[], None]:
         return lambda: enqueue_in_term(self._core, name, state, process)
-
-    def _pause(self, duration_ms: int) -> None:
-        """Whoever calls `step()` also drives all that an event could wait for."""
-        if self._events.threaded:
-            pause(self._clock, duration_ms)
 
     def _event_failed(self, event: Event, error: Exception) -> None:
         if isinstance(error, ControllerMovedError):

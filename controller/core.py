@@ -34,7 +34,7 @@ class ControllerCore:
     drains: Drains = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        self.drains = Drains(self.config, self.context, self.channels, self.batch.outbox, self.enqueue)
+        self.drains = Drains(self.config, self.context, self.channels, self.enqueue)
 
     @property
     def fence(self) -> int:

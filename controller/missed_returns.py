@@ -38,6 +38,9 @@ def make_up_for(context: ControllerContext, zk: ZkClient, written: Mapping[Topic
                 # The replicas' reports decide. A leader that is gone is removed with the other offline replicas.
                 has_leader = state.leader != NO_LEADER and any(broker in epochs for broker in state.isr)
                 changed = replace(state, leader=NO_LEADER, leader_epoch=state.leader_epoch + 1) if has_leader else None
+            elif len(state.isr) == 1 < len(context.replicas(partition)) and epochs.get(state.leader, -1) > zxid:
+                # The last controller may have stopped its followers, and only a new epoch starts them again.
+                changed = replace(state, leader_epoch=state.leader_epoch + 1)
             else:
                 changed = without_returned(state, context.replicas(partition), zxid, epochs)
             if changed is not None:

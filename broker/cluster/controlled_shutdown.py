@@ -1,6 +1,6 @@
 """What a broker does first when it stops: ask the controller to move its leaderships to other brokers.
 
-How the controller moves them: `controller/broker_changes.py`."""
+How the controller moves them: `controller/_shutdowns.py`."""
 
 from __future__ import annotations
 

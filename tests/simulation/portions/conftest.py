@@ -1,4 +1,4 @@
-"""Brokers 1 to 3 have all replicas, and a portion is four partitions. The first to start is the controller."""
+"""Brokers 1 to 3 have all replicas, and the first portion is four partitions. The first to start is the controller."""
 
 import logging
 from collections import Counter
@@ -78,6 +78,10 @@ class ManyPartitions(Scripted):
 
     def until_left(self, *numbers):
         self.wait(lambda: all(set(each.isr).isdisjoint(numbers) for each in self.states().values()))
+
+    def slow_syncs(self, ms):
+        for number in self.up:
+            self.cluster.brokers[number].session.sync_ms = ms
 
     def manager(self, number):
         return self.cluster.brokers[number].server.replica_manager

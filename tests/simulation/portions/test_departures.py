@@ -1,19 +1,24 @@
 """A broker is gone, and a running controller or a new one finds that."""
 
 from collections import Counter
+from functools import partial
 from itertools import chain
 
 import pytest
 
 from odradek.broker.api import update_metadata
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.broker.replication._leader import isr_changes
+from odradek.broker.replication.become_leader_or_follower import RoleChanges
+from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.controller import _portions
+from odradek.controller._ballots import Ballots
 from odradek.controller.zk import paths
 from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.payloads import NO_LEADER
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
-from tests.simulation.isolated.site import PatientWriter
 from tests.simulation.real.scripted_site import TP
 from tests.simulation.zookeeper import ModelSession
 from tests.support import wire
@@ -29,10 +34,10 @@ def elect_broker_4_next(site):
 
 @each_controller
 @pytest.mark.parametrize("dead", [[1], [1, 2]])
-@pytest.mark.parametrize("size", [4, 200])
-def test_each_partition_is_written_once_and_each_broker_is_sent_it_once(start, order, dead, size):
+@pytest.mark.parametrize("sizes", [[4, 8, 13], [25]], ids=["portions", "one portion"])
+def test_each_partition_is_written_once_and_each_broker_is_sent_it_once(start, order, dead, sizes):
     site = start(order)
-    site.patch(_portions, "SIZE", size)
+    site.patch(_portions, "SIZE", sizes[0])
     elect_broker_4_next(site)
     before = site.versions()
     site.kill(*dead)
@@ -42,7 +47,7 @@ def test_each_partition_is_written_once_and_each_broker_is_sent_it_once(start, o
     assert site.versions() - before == once
     for broker in {2, 3}.difference(dead):
         assert Counter(chain(*site.requests(broker))) == once
-        assert max(map(len, site.requests(broker))) == min(size, len(once))
+        assert list(map(len, site.requests(broker))) == sizes
     for broker in {2, 3, 4}.difference(dead):
         assert Counter(chain(*site.requests(broker, "UpdateMetadata"))) == once
 
@@ -112,7 +117,31 @@ def test_no_other_event_runs_between_the_portions(site):
     site.kill(1)
     site.until_left(1)
     site.pause(500)
-    assert events[:9] == [*["portion"] * 8, "BrokerChange"]
+    assert events[:6] == ["BrokerChange", *["portion"] * 4, "BrokerChange"]
+
+
+@each_controller
+def test_slow_syncs_cost_few_rounds(start, order):
+    site = start(order)
+    elect_broker_4_next(site)
+    site.slow_syncs(1_000)
+    site.kill(1)
+    site.until_left(1)
+    site.pause(1_100)
+    assert list(map(len, site.requests(2))) == [4, 21]
+
+
+@pytest.mark.parametrize("how", ["kill", "stop"])
+def test_other_events_run_while_the_controller_awaits_the_activity(site, how):
+    before, seen = site.states(), []
+    site.delay(update_metadata, "activity_of", 5_000)
+    site.kill(1) if how == "kill" else site.cluster.brokers[1].stop()
+    site.pause(80)
+    site.active._core.enqueue("Look", site.active.events.state, lambda: seen.append(site.states()))
+    site.pause(1)
+    assert seen == [before]
+    site.pause(600 if how == "kill" else 3_000)
+    assert site.states() != before
 
 
 def test_a_broker_of_an_earlier_release_gets_one_complete_request_from_a_new_controller(start):
@@ -124,8 +153,9 @@ def test_a_broker_of_an_earlier_release_gets_one_complete_request_from_a_new_con
     site.until_left(1)
     site.pause(500)
     assert [sorted(each) for each in site.requests(3)] == [sorted(site.partitions)]
-    assert len(site.requests(2)) == 7
-    assert site.sent[-2:] == [each for each in site.sent if each.broker == 3]
+    assert len(site.requests(2)) == 3
+    stop, *rest = (each for each in site.sent if each.broker == 3)
+    assert (stop.kind, rest) == ("StopReplica", site.sent[-2:])
 
 
 @pytest.mark.parametrize("how", ["restarted", "expired"])
@@ -172,27 +202,79 @@ def test_the_next_controller_completes_what_one_has_written_but_not_announced(si
         assert (epochs, set(state.isr)) == ({state.leader_epoch}, {2, 3})
 
 
-@pytest.mark.parametrize("knows", [False, True], ids=["cut off from ZooKeeper", "expired"])
-def test_a_running_broker_whose_session_ends_loses_at_most_two_seconds(site, knows):
-    """Its quiet partitions keep their leader for seconds, so fetches for them would confirm it."""
-    writer = PatientWriter(site.cluster, "writer", 50)
-    writer.start()
-    site.pause(500)
-    site.delay(ZkClient, "set_partition_states", 700)
-    site.cluster.cut("broker-4", "broker-1")
-    if not knows:
-        site.separate(1, "zookeeper")
-    site.cluster.zookeeper.expire(site.cluster.brokers[1].session.session_id)
+def run_earlier_followers(site):
+    """Like Apache Kafka, they fetch from a leader that their metadata do not list, until they get another."""
+    step, make_followers = ReplicaFetcher.step, RoleChanges._make_followers
+
+    def with_leaders(roles, part, changes):
+        return make_followers(roles, part, [each for each in changes if each.state.leader != NO_LEADER])
+
+    site.patch(ReplicaFetcher, "step", lambda fetcher: setattr(fetcher, "_is_listed", None) or step(fetcher))
+    site.patch(RoleChanges, "_make_followers", with_leaders)
+
+
+def lose_zookeeper(site):
+    """Broker 1 does not hear of its expiry."""
+    site.separate(1, "zookeeper")
     site.wait(lambda: site.state.leader != 1)
-    elected_ms = site.cluster.runtime.now_ms()
-    site.until_left(1)
-    assert site.cluster.runtime.now_ms() - elected_ms > 4_000
-    site.heal()
-    writer.stopping = True
-    site.wait(lambda: writer.done)
-    served = set(site.served())
-    lost_ms = [writer.sent_ms[each] for each in writer.acknowledged if each not in served]
+    site.pause(6_000)
+
+
+def fall_behind(site, partition):
+    """Broker 1 is alone in its ISR. The followers go on fetching it, but join only once the result is cleared."""
+    behind, may_join, out_of_sync = {partition}, isr_changes._may_join, isr_changes._out_of_sync
+    site.patch(isr_changes, "_may_join", lambda it, replica: it.topic_partition not in behind and may_join(it, replica))
+    site.patch(isr_changes, "_out_of_sync", lambda it, _: {2, 3} if it.topic_partition in behind else set())
+    site.cluster.runtime.spawn(site.cluster.brokers[1].process, site.manager(1).maybe_shrink_isrs, "shrink")
+    site.wait(lambda: site.cluster.state_of(partition).isr == (1,))
+    site.patch(isr_changes, "_out_of_sync", out_of_sync)
+    return behind
+
+
+@each_controller
+@pytest.mark.parametrize("are_earlier", [False, True], ids=["this release", "earlier followers"])
+def test_a_leader_that_loses_only_zookeeper_loses_at_most_two_seconds(start, order, are_earlier):
+    """Its quiet partitions keep their leader for seconds, so fetches for them would confirm it."""
+    site = start(order)
+    elect_broker_4_next(site)
+    if are_earlier:
+        run_earlier_followers(site)
+    site.delay(ZkClient, "set_partition_states", 900)
+    lost_ms = site.lost_during(partial(lose_zookeeper, site))
     assert 0 < max(lost_ms) - min(lost_ms) <= 2_000
+
+
+def test_no_follower_confirms_it_by_a_partition_that_gets_no_successor(site):
+    site.patch(_portions, "SIZE", 200)
+    run_earlier_followers(site)
+    fall_behind(site, TopicPartition("idle", 0))
+    lost_ms = site.lost_during(partial(lose_zookeeper, site))
+    assert 0 < max(lost_ms) - min(lost_ms) <= 2_000
+
+
+@pytest.mark.parametrize("is_guarded", [True, False], ids=["this release", "beside Kafka"])
+@pytest.mark.parametrize("is_alone", [False, True], ids=["with followers", "alone in the ISR"])
+def test_followers_go_on_if_the_controller_dies_after_stopping_them_and_the_leader_returns(site, is_guarded, is_alone):
+    led, first = TopicPartition("idle", 0), site.cluster.brokers[1]
+    if not is_guarded:
+        site.patch(Ballots, "is_guarded", lambda *_: False)
+    behind = fall_behind(site, led) if is_alone else set()
+    elect_broker_4_next(site)
+    site.patch(first.server.controller, "_is_candidate", lambda: False)
+    site.delay(ZkClient, "set_partition_states", 60_000, lambda zk, *_, dying=site.active._zk: zk is dying)
+    before, epoch = site.states(), first.server.context.broker_epoch
+    site.separate(1, "zookeeper")
+    site.wait(lambda: not any(site.manager(each).fetchers._holders([led]) for each in (2, 3)))
+    site.kill(4)
+    site.heal()
+    site.wait(lambda: first.server.context.broker_epoch > epoch)
+    assert site.states() == before
+    behind.clear()
+    site.start(4)
+    site.pause(3_000)
+    assert {len(each.isr) for each in site.states().values()} == {3}
+    for partition in site.partitions:
+        site.touch(partition)
 
 
 def test_a_follower_goes_on_when_its_leader_is_listed_again(site):

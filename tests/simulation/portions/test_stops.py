@@ -120,6 +120,14 @@ def test_and_after_its_patience(start, timeout_ms, patience_ms):
     assert (set(sizes[:-1]), sizes[-1] > 4, sum(sizes), warnings(site)) == ({4}, True, 25, [])
 
 
+@pytest.mark.parametrize(("sync_ms", "expected"), [(300, [4] * 6 + [1]), (1_000, [4, 21])])
+def test_portions_grow_only_if_no_drain_can_outlast_zookeepers_syncs(site, sync_ms, expected):
+    sizes = drains_of(site)
+    site.slow_syncs(sync_ms)
+    site.stop(1)
+    assert sizes == expected
+
+
 def test_a_whole_cluster_stops_without_waiting_for_portions(site):
     for number in (1, 2, 3):
         site.cluster.brokers[number].stop()
@@ -129,7 +137,7 @@ def test_a_whole_cluster_stops_without_waiting_for_portions(site):
 def test_a_leader_shrinks_an_isr_that_still_has_the_stopping_broker(start):
     site = start(settings={"replica.lag.time.max.ms": "1000"})
     last = TopicPartition("idle", 1)
-    site.patch(_series.Series, "_begin_portion", lambda *_: True)  # the stop comes to no partition
+    site.patch(_series.Series, "_steps", lambda *_: iter([True]))  # the stop comes to no partition
     order_stop(site, 1)
     site.manager(3).fetchers.remove([last])
     request = wire.produce_request(last.topic, wire.batch([b"x"]), partition=last.partition)
