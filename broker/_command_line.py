@@ -23,6 +23,17 @@ def parse_overrides(overrides: Sequence[str]) -> dict[str, str]:
     return parsed
 
 
+def require_log_dirs(config: KafkaConfig) -> None:
+    """Raises `ConfigError` unless the operator has said where the records go: a reboot can erase Kafka's default."""
+    if config.originals.keys().isdisjoint(("log.dirs", "log.dir")):
+        former = config["log.dir"]
+        raise ConfigError(
+            "log.dirs is not set; add log.dirs=DIRECTORY to the file, or pass --override log.dirs=DIRECTORY, with a "
+            f"directory that outlasts a reboot. If this broker has data in the former default, first run `mv {former} "
+            f"DIRECTORY` with a directory that does not exist yet, or stay there with log.dirs={former}"
+        )
+
+
 def warn_of_unknown(overrides: Sequence[str], config: KafkaConfig) -> None:
     """Prints a line for each override of an unknown key."""
     # The log has these too, but it may go to files, or its level may hide them. A JSON log gets no plain lines.

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from odradek._platform import IS_WINDOWS
 from odradek.broker._command_line import parse_overrides as parse_overrides
-from odradek.broker._command_line import refuse, warn_of_unknown
+from odradek.broker._command_line import refuse, require_log_dirs, warn_of_unknown
 from odradek.broker._exit_codes import WRONG_CONFIGURATION as WRONG_CONFIGURATION
 from odradek.broker._exit_codes import check_exit_codes, exit_code
 from odradek.broker.assembly.logging import start_logging
@@ -64,6 +64,7 @@ def run_server(
         check_exit_codes()
         properties = read_properties(config_file, parse_overrides(overrides)) if content is None else dict(content)
         config = KafkaConfig(properties)
+        require_log_dirs(config)
         grow_descriptor_table()
         stop_logging = start_logging(config, config_file, log_level)
     except (ConfigError, ValueError, OSError) as error:

@@ -73,6 +73,8 @@ def explain(error: BaseException, config: KafkaConfig, zookeeper_directory: Path
 def config_explained(text: str, properties: Mapping[str, str]) -> str:
     """Why a configuration was refused, with the values of the keys that the text names and what to do about it."""
     named = "".join(f" ({name}={value})" for name, value in _named(text, properties).items())
+    if text.startswith("log.dirs is not set"):
+        return text
     for part, cure in _CONFIG_CURES.items():
         if part in text:
             return f"{text}{named}; {cure}"

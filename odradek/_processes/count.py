@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from odradek.broker._command_line import require_log_dirs
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.log.files._processes import process_directories
@@ -67,7 +68,8 @@ def supervised_config(properties: Mapping[str, str], count: int) -> KafkaConfig 
     None leaves the start to a plain broker, which also reports a configuration that is wrong.
     """
     try:
-        return KafkaConfig(properties) if count > 1 or numbers_on_disk(_log_dirs(properties)) else None
+        log_dirs = _log_dirs(properties)
+        return KafkaConfig(properties) if count > 1 or numbers_on_disk(log_dirs) else None
     except (ConfigError, ValueError, OSError):
         return None
 
@@ -75,4 +77,6 @@ def supervised_config(properties: Mapping[str, str], count: int) -> KafkaConfig 
 def _log_dirs(properties: Mapping[str, str]) -> list[str]:
     """Resolves no other placeholder, because a secret may come from a pipe, which can be read once."""
     needed = {key: value for key, value in properties.items() if key.startswith(("log.dir", "config.providers"))}
-    return KafkaConfig({"zookeeper.connect": "unused", **needed}).log_dirs
+    config = KafkaConfig({"zookeeper.connect": "unused", **needed})
+    require_log_dirs(config)
+    return config.log_dirs

@@ -21,7 +21,7 @@ from odradek.network.protocol.errors import ApiError
 from tests.support.cluster import CLOCK, HOST, ROOT, python_environment
 from tests.support.dev_command import TIMEOUT_MS, Command, processes_below
 
-JAVA_ZOOKEEPER = ["zookeeper", "--java"]
+JAVA_ZOOKEEPER = ["zookeeper", "--java", "--in-memory"]
 
 
 @pytest.fixture

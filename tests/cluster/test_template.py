@@ -61,7 +61,9 @@ def processes(cluster):
 
 def zookeeper(directory, *options):
     port = free_ports(1)[0]
-    server = _Server("zookeeper", [*ODRADEK, "zookeeper", f"--port={port}", *options], directory / "log")
+    server = _Server(
+        "zookeeper", [*ODRADEK, "zookeeper", f"--port={port}", *(options or ["--in-memory"])], directory / "log"
+    )
     assert is_forked(server.pid)
     eventually(lambda: not server.is_running or is_listening("127.0.0.1", port))
     return server

@@ -38,7 +38,7 @@ def container(tmp_path):
 def zookeeper_server(tmp_path_factory):
     (port,) = free_ports(1)
     server = ManagedProcess(
-        "zookeeper", [*ODRADEK, "zookeeper", f"--port={port}"], tmp_path_factory.mktemp("z") / "log"
+        "zookeeper", [*ODRADEK, "zookeeper", "--in-memory", f"--port={port}"], tmp_path_factory.mktemp("z") / "log"
     )
     try:
         eventually(lambda: is_listening("127.0.0.1", port))

@@ -2,7 +2,8 @@
 config are described there."""
 
 KEYS: dict[str, str] = {
-    "log.dir": "Directory for partition data, used if log.dirs is not set.",
+    "log.dir": "Directory for partition data, used if log.dirs is not set. A broker does not start without one "
+    "of the two, so the default is never used.",
     "log.dirs": "Comma-separated directories for partition data. A new replica is placed in the directory with the "
     "fewest replicas.",
     "log.dir.failure.timeout.ms": "KRaft: time after which a broker shuts down if it cannot report a failed log "

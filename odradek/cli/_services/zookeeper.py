@@ -16,7 +16,7 @@ from odradek.client.errors import CommandError
     "--port", default=2181, show_default=True, type=click.IntRange(0, 65535), help="Client port; 0 selects a free port."
 )
 @click.option("--data-dir", type=click.Path(path_type=Path, file_okay=False), help="Directory for persistent data.")
-@click.option("--in-memory", is_flag=True, help="Keep nothing on disk (the default without --data-dir).")
+@click.option("--in-memory", is_flag=True, help="Keep nothing after the stop. This is the default with --port 0.")
 @click.option(
     "--java",
     is_flag=True,
@@ -25,11 +25,17 @@ from odradek.client.errors import CommandError
 def command(host: str, port: int, data_dir: Path | None, in_memory: bool, java: bool) -> None:
     """Run a single-node ZooKeeper server until Ctrl-C or SIGTERM.
 
-    The embedded server needs no Java. With --java, Apache ZooKeeper runs instead, using the jars of the installed
-    pyspark or of the directory in ODRADEK_ZOOKEEPER_LIBS; its data is temporary unless --data-dir is given.
+    Pass --data-dir or --in-memory. The embedded server needs no Java. With --java, Apache ZooKeeper runs instead,
+    using the jars of the installed pyspark or of the directory in ODRADEK_ZOOKEEPER_LIBS.
     """
     if in_memory and data_dir is not None:
         raise CommandError("--in-memory cannot be combined with --data-dir")
+    if data_dir is None and not in_memory and port:
+        raise CommandError(
+            "pass --data-dir DIRECTORY to keep the cluster's topics, or --in-memory to lose them at the next stop, as "
+            "earlier releases did by default. Brokers cannot use their data without them",
+            exit_code=2,
+        )
     if java:
         _become_java(host, port, data_dir)
     from odradek.controller.zk.embedded.__main__ import run
