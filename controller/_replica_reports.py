@@ -101,6 +101,8 @@ def _to_remove(
         )  # fmt: skip
         core.context.ballots.disputed.add(partition)
         return [PartitionReplica(partition, state.leader)]
+    if report.lacks_only_copy and broker == state.leader:
+        return [PartitionReplica(partition, broker)]
     if report.resigns and broker in state.isr:
         logger.warning("Removing replica %d from the ISR of %s: it may have lost records", broker, partition)
         return [PartitionReplica(partition, broker)]

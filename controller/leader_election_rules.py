@@ -67,6 +67,14 @@ def _elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool,
     return Election(elected, live, unclean=True, _is_by_reports=True)
 
 
+def _elect_empty(state: PartitionState, online: Collection[int], *, record_recovery: bool) -> Election:
+    """The unclean election of a replica that lacks the partition's only copy, and is all of its ISR."""
+    if (leader := state.isr[0]) not in online:
+        return Election(None)
+    elected = _with_new_history(_elected_uncleanly(state, leader, record_recovery))
+    return Election(elected, tuple(sorted(online)), unclean=True, _is_by_reports=True)
+
+
 def elect_for_reassignment(assignment: ReplicaAssignment, state: PartitionState, online: Collection[int]) -> Election:
     """The first replica of the target that is online and in the ISR."""
     target = assignment.target

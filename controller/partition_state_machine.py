@@ -16,6 +16,7 @@ from odradek.controller.context import ControllerContext
 from odradek.controller.leader_election_rules import (
     Election,
     _elect_by_reports,
+    _elect_empty,
     elect_for_controlled_shutdown,
     elect_for_reassignment,
     elect_offline,
@@ -105,6 +106,10 @@ class PartitionStateMachine:
         ballots.come_back(wait := ballot.unclean_wait())
         return wait is not None and ballot.verdict().leader == NO_LEADER
 
+    def _lacks_only_copy(self, partition: TopicPartition) -> bool:
+        """Whether it has no leader, and could only get one with an empty log in place of its records."""
+        return any(each.lacks_only_copy for each in self._context.ballots.reports.get(partition, {}).values())
+
     # -- rules ---------------------------------------------------------------------------------------------------------
 
     def offline_rule(self, *, force_unclean: bool = False) -> Rule:
@@ -121,13 +126,18 @@ class PartitionStateMachine:
                 for item in states
                 if online[item].isdisjoint(states[item].isr) and not context.ballots.is_guarded(item)
             ]
-            unclean = self._unclean_allowed(stuck, force_unclean)
+            missing = set(filter(self._lacks_only_copy, states))
+            unclean = self._unclean_allowed([*stuck, *missing], force_unclean)
             recovery = self._config.has_leader_recovery_state
             outcomes: dict[TopicPartition, Election | Exception] = {}
             for item, state in states.items():
                 allowed = unclean.get(item, False)
                 if isinstance(allowed, Exception):
                     outcomes[item] = allowed
+                elif item in missing and not allowed:
+                    outcomes[item] = Election(None)
+                elif item in missing and item not in ballots:
+                    outcomes[item] = _elect_empty(state, online[item], record_recovery=recovery)
                 elif item in ballots:
                     outcomes[item] = _elect_by_reports(
                         ballots[item], unclean_allowed=allowed, is_forced=force_unclean, record_recovery=recovery
@@ -315,6 +325,8 @@ class PartitionStateMachine:
         for partition, outcome in elections.items():
             if isinstance(outcome, Exception):
                 results[partition] = outcome
+            elif self._lacks_only_copy(partition) and not outcome._is_by_reports:
+                results[partition] = StateChangeFailed(f"The only copy of {partition} is missing on its broker")
             elif (ballot := context.ballots.of(partition, states[partition])) and not outcome._is_by_reports:
                 results[partition] = StateChangeFailed(
                     f"{partition} waits for replicas {list(ballot.verdict().awaited)}: no online replica is known to "

@@ -8,6 +8,7 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
 
 from __future__ import annotations
 
+from odradek.broker.replication._health import only_copies
 from odradek.broker.replication.results import DeleteRecordsResult
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
@@ -44,10 +45,19 @@ def _give_up(call: Call[DeleteRecordsRequest], asked: GiveUp) -> None:
 
     broker = call.broker
     assert broker.replica_manager.repairs is not None
-    if broker.authorizer.authorize(call.connection, Operation.DELETE, ResourceType.TOPIC, asked.topic):
-        broker.replica_manager.repairs.give_up(asked, respond)
-    else:
+    slots = broker.replica_manager.partitions
+    missing = only_copies.without_logs(slots.online()) if asked.is_for_missing else []
+    topics = {each.topic_partition.topic for each in missing} if asked.is_for_missing else {asked.topic}
+    if not all(broker.authorizer.authorize(call.connection, Operation.DELETE, ResourceType.TOPIC, it) for it in topics):
         respond(GivenUp(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    elif asked.is_for_missing:
+        if missing:
+            with slots.state_change_lock:
+                only_copies.give_up(missing)
+            broker.zk.propagate_log_dir_failure(broker.broker_id)  # any controller then repeats its LeaderAndIsr
+        respond(GivenUp())
+    else:
+        broker.replica_manager.repairs.give_up(asked, respond)
 
 
 @api(ApiKey.DELETE_RECORDS, versions=(0, 2), error_form=_error_form)

@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from odradek._platform.files import long_path, plain_path
+from odradek.broker.replication._health.only_copies import without_logs
 from odradek.broker.replication._health.reports import outside_replicas
 from odradek.broker.replication._repair.compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
@@ -29,7 +30,7 @@ from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import HeldBack, is_tagged, tags_of
+from odradek.network.protocol._replica_tags import HeldBack, MissingCopy, is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (
@@ -88,7 +89,9 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     if is_tagged(call.request) and manager.peers is not None:
         held = held_back(manager.log_manager, manager.partitions, manager.peers)
         outside = outside_replicas(manager.partitions.online())
-        response.unknown_tags = tags_of(HeldBack(partitions=list(held), outside=outside))
+        lacking = (each.topic_partition for each in without_logs(manager.partitions.online()))
+        missing = [MissingCopy(topic=topic, partition=number) for topic, number in lacking]
+        response.unknown_tags = tags_of(HeldBack(partitions=list(held), outside=outside, missing=missing))
     if starts_scrub:
         logs = manager.log_manager.all_logs()
         manager.log_manager.scrubber.request({log.topic_partition for log in logs} if wanted is None else wanted)

@@ -19,10 +19,11 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER
+from odradek.broker.replication._health import only_copies
 from odradek.broker.replication._health.reports import add_reports, reports_of
 from odradek.broker.replication._leader.isr_changes import _release_eligible
 from odradek.broker.replication._replica import events
-from odradek.broker.replication._replica.state import GUARDED, UNGUARDED, may_lead
+from odradek.broker.replication._replica.state import GUARDED, UNGUARDED, OnlyCopy, may_lead
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
@@ -79,6 +80,8 @@ class _Part:
     asked: list[Partition] = field(default_factory=list)
     """Those that the controller takes a report of."""
     leaders: list[Partition] = field(default_factory=list)
+    missing: list[TopicPartition] = field(default_factory=list)
+    """Those whose only copy has just been found missing."""
     is_alone: bool = False
 
 
@@ -121,6 +124,7 @@ class RoleChanges:
                 return leader_and_isr_error(request, version, ErrorCode.STALE_CONTROLLER_EPOCH)
             manager.controller_epoch = request.controller_epoch
             manager.membership.roles_epoch = request.broker_epoch
+            manager.doubts.note_registration(request.broker_epoch)
             manager.start_high_watermark_checkpoints()
             if manager.reporter is not None:
                 manager.reporter.is_heard = takes_reports
@@ -171,10 +175,13 @@ class RoleChanges:
             try:
                 change = self._classify(tp, topic_id, state)
                 if (partition := manager.partitions.get(tp)) is not None:
-                    if takes_reports and len(state.replicas) > 1:
-                        part.asked.append(partition)
                     if state.leader_epoch >= partition.leader_epoch:
                         partition.replica.take(self._told(partition, state, takes_reports))
+                    was_missing = partition.replica.only_copy is not OnlyCopy.UNAFFECTED
+                    if isinstance(change, _Change) and self._withholds(part, change):
+                        change, was_missing = ErrorCode.NONE, True
+                    if takes_reports and (len(state.replicas) > 1 or was_missing):
+                        part.asked.append(partition)
             except Exception as error:
                 errors[(topic_id, tp)] = self._take_out(tp, error)
                 continue
@@ -189,7 +196,16 @@ class RoleChanges:
         if manager.repairs is not None:
             manager.repairs.look_at(each.topic_partition for each in (*part.leaders, *new_followers))
         part.reports = reports_of(part.reports.broker_epoch, part.asked)
-        part.is_alone = takes_reports and any(_is_alone(change.state) for change in (*leaders, *followers))
+        part.is_alone = any(_is_alone(change.state, takes_reports) for change in (*leaders, *followers))
+        only_copies.announce(part.missing)
+
+    def _withholds(self, part: _Part, change: _Change) -> bool:
+        """Whether the replica takes no role, because an empty log would replace the partition's only copy."""
+        replica, is_missing = change.partition.replica, only_copies.is_missing(change.partition, change.state)
+        if is_missing and replica.only_copy is OnlyCopy.UNAFFECTED:
+            part.missing.append(change.partition.topic_partition)
+        replica.only_copy = OnlyCopy.MISSING if is_missing else OnlyCopy.UNAFFECTED
+        return is_missing
 
     def _finish(self, part: _Part) -> None:
         """What follows without the state change lock."""
@@ -417,8 +433,11 @@ class RoleChanges:
         manager.forget_topics({tp.topic for tp, (_, delete) in accepted.items() if delete})
 
 
-def _is_alone(state: LeaderAndIsrPartitionState) -> bool:
-    return len(state.replicas) > 1 and (len(state.isr) == 1 or state.leader == NO_LEADER)
+def _is_alone(state: LeaderAndIsrPartitionState, takes_reports: bool) -> bool:
+    """Whether only the checkpoint of its high watermark would show a later loss."""
+    if len(state.replicas) == 1:
+        return state.is_new
+    return takes_reports and (len(state.isr) == 1 or state.leader == NO_LEADER)
 
 
 def _code_of(error: Exception) -> ErrorCode:

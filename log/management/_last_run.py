@@ -2,7 +2,8 @@
 
 Kafka's marker only says that the files need no recovery. The record of a clean stop names the last write of that run to
 ZooKeeper, so a directory that is restored from an earlier copy, or has since been used by another release, does not
-pass for current. The list of losses exists only while some log has yet to catch up.
+pass for current. The list of losses exists only while some log has yet to catch up. The record of the run lets
+the next one tell a log that is missing from one that was never created.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from odradek.log.topic_partition import TopicPartition
 
 CLEAN_STOP_FILE = ".odradek_cleanshutdown"
 LOSSES_FILE = ".odradek_losses"
+RUN_FILE = ".odradek_run"
 
 
 class StoppedLog(NamedTuple):
@@ -84,6 +86,17 @@ def write_losses(directory: str, lost: Collection[TopicPartition]) -> None:
 
 def read_losses(directory: str) -> set[TopicPartition]:
     return {TopicPartition(topic, int(number)) for topic, number in map(str.split, _lines(directory, LOSSES_FILE))}
+
+
+def write_run(directory: str, broker_epoch: int, directories: int) -> None:
+    """`directories` is the number of log directories that the run has. Raises `OSError`."""
+    _write_checked(os.path.join(directory, RUN_FILE), [str(broker_epoch), str(directories)])
+
+
+def are_all_of_run(directories: Collection[str], broker_epoch: int | None) -> bool:
+    """Whether these include every log directory that the run with this broker epoch had."""
+    records = [lines for each in directories if (lines := _lines(each, RUN_FILE))[:1] == [str(broker_epoch)]]
+    return [str(broker_epoch), str(len(records))] in records
 
 
 def _lines(directory: str, name: str) -> list[str]:

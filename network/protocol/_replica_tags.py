@@ -131,6 +131,8 @@ class Report(Struct):
     epochs: list[EpochStart] = array(EpochStart, tag=0)
     """The last few of its log."""
     history: int = int8(tag=1)
+    lacks_only_copy: bool = boolean(tag=2)
+    """No other replica has the partition's records, and its own log is missing. Only an unclean election ends that."""
 
 
 class TopicMinIsr(Struct):
@@ -333,6 +335,11 @@ class HeldPartition(Struct):
     absent: list[int] = array(int32)
 
 
+class MissingCopy(Struct):
+    topic: str = string()
+    partition: int = int32()
+
+
 class OutsideReplica(Struct):
     topic: str = string()
     partition: int = int32()
@@ -347,6 +354,8 @@ class HeldBack(Message, flexible=0):
     """Its logs that keep tombstones or transaction markers for such replicas."""
     outside: list[OutsideReplica] = array(OutsideReplica, tag=0)
     """Its replicas whose `History` keeps them outside."""
+    missing: list[MissingCopy] = array(MissingCopy, tag=1)
+    """The partitions whose only copy it should have, and lacks."""
 
 
 class GiveUp(Message, flexible=0):
@@ -356,6 +365,8 @@ class GiveUp(Message, flexible=0):
     partition: int = int32()
     is_forced: bool = boolean()
     """Also while a copy cannot be reached."""
+    is_for_missing: bool = boolean(tag=0)
+    """To any broker, in place of the above: start the partitions in `HeldBack.missing` with empty logs."""
 
 
 class GivenUp(Message, flexible=0):

@@ -113,7 +113,7 @@ class ChurnLoad:
             coordinator = client.coordinator(LEDGER).id
             self._replica = self._rng.choice([n for n in range(len(self._cluster.brokers)) if n != coordinator])
             self._topic = f"recreated-{self.counts['recreations']}"
-            self._cluster.create_topic(self._topic, [[self._replica]])
+            self._create_topic()
             producer = Version2Producer(client, LEDGER)
             producer.send_offset(LEDGER, ONCE, 500)
             wanted = OffsetDeleteRequestTopic(name=ONCE, partitions=[OffsetDeleteRequestPartition(partition_index=0)])
@@ -130,8 +130,12 @@ class ChurnLoad:
     def recreate(self) -> None:
         """While the coordinator is offline."""
         self._cluster.delete_topic(self._topic)
-        self._cluster.create_topic(self._topic, [[self._replica]])
+        self._create_topic()
         self.counts["recreations"] += 1
+
+    def _create_topic(self) -> None:
+        """It has no records, so it may start empty when its only broker has lost its disks."""
+        self._cluster.create_topic(self._topic, [[self._replica]], configs={"unclean.leader.election.enable": "true"})
 
     def check_recreation(self) -> None:
         """Once the cluster is healthy again."""

@@ -73,6 +73,12 @@ class Site:
             shutil.rmtree(broker.data)
         del self.values[uploaded:]
 
+    def start_empty(self):
+        """For a partition with one replica, after `forget_disks`."""
+        self.cluster.start()
+        eventually(lambda: "odradek log give-up --missing" in " ".join(self.health().out.split()))
+        assert run("log", "give-up", "--missing", "-b", self.cluster.bootstrap).code == 0
+
     def restart(self, *brokers):
         for broker in brokers or self.cluster.brokers:
             broker.stop()
@@ -249,7 +255,7 @@ def test_the_manifest_and_the_disk_are_lost(site, lost):
     it.forget_disks()
     for folder in lost:
         shutil.rmtree(it.store / folder)
-    it.cluster.start()
+    it.start_empty()
     assert it.keeps(data)
     assert wire.produce(it.first, TOPIC, wire.batch([b"early"])).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert "would be rebuilt" in it.remote(*it.advice("rebuild"), "--dry-run").out
@@ -277,7 +283,7 @@ def test_no_marker_and_no_record_lands_before_the_store_when_the_only_disk_is_lo
     it = site().create().fill()
     it.forget_disks()
     away = it.store.rename(it.store.with_name("away"))
-    it.cluster.start()
+    it.start_empty()
     topics = [WritableTxnMarkerTopic(name=TOPIC, partition_indexes=[0])]
     marker = WriteTxnMarkersRequest(markers=[WritableTxnMarker(producer_id=7, topics=topics)])
     for _ in range(2):

@@ -14,7 +14,15 @@ from odradek.broker.replication._replica.state import lasting_doubt
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import StorageError
-from odradek.log.management._last_run import StoppedLog, read_clean_stop, read_losses, write_clean_stop, write_losses
+from odradek.log.management._last_run import (
+    StoppedLog,
+    are_all_of_run,
+    read_clean_stop,
+    read_losses,
+    write_clean_stop,
+    write_losses,
+    write_run,
+)
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._compacted import compacted_below
 from odradek.log.partition._damage import change_gaps
@@ -42,6 +50,8 @@ class Doubts:
         self._histories: dict[TopicPartition, History] = {}
         self._storing = {path: TracedLock() for path in logs.log_dirs}
         self._stored_losses: dict[str, set[TopicPartition]] = {}
+        self._broker_epoch = -1
+        self._stored_epochs: dict[str, int] = {}
 
     def load(self, high_watermarks: HighWatermarkCheckpoints, resumed: Resumed, snapshot: MetadataSnapshot) -> None:
         """Before the first LeaderAndIsr. `snapshot` has the partitions that existed when this broker registered."""
@@ -49,10 +59,16 @@ class Doubts:
         self._histories = {log.topic_partition: History.NEWER for log in resumed.newer}
         stopped = {path: read_clean_stop(path, resumed.last_zxid) for path in logs.live_log_dirs}
         self._stored_losses = {path: read_losses(path) for path in logs.live_log_dirs}
+        self.note_registration(resumed.broker_epoch)
+        has_same_disks = are_all_of_run(logs.live_log_dirs, resumed.last_epoch)
+        had_logs = high_watermarks.found().union(*self._stored_losses.values())
         for topic, partitions in snapshot.topics.items():
             for number, metadata in partitions.items():
-                if logs.broker_id in metadata.replicas:
-                    self._pending[TopicPartition(topic, number)] = Doubt.LOST
+                tp = TopicPartition(topic, number)
+                # The last run may have ended before it created the log of a new partition.
+                may_be_new = has_same_disks and len(metadata.replicas) == 1 and tp not in had_logs
+                if logs.broker_id in metadata.replicas and not may_be_new:
+                    self._pending[tp] = Doubt.LOST
         for log in logs.all_logs():
             if log.is_future:
                 continue
@@ -84,6 +100,10 @@ class Doubts:
                 found = [Missing(cause, gap) for gap in gaps if gap.start >= start and not overlaps(gap, damage)]
                 change_gaps(log, lambda known: (*known, *found))
 
+    def note_registration(self, broker_epoch: int) -> None:
+        """The broker registers again when its session has expired."""
+        self._broker_epoch = max(self._broker_epoch, broker_epoch)
+
     def take(self, tp: TopicPartition) -> Started:
         """Under the state change lock, when the partition gets its slot or is deleted."""
         return Started(self._pending.pop(tp, Doubt.NONE), self._histories.pop(tp, History.OWN))
@@ -92,19 +112,28 @@ class Doubts:
         return any(tp in lost for lost in self._stored_losses.values()) and self._doubt_now(tp) is not Doubt.LOST
 
     def store_losses(self, path: str) -> None:
-        """Every log directory keeps all known losses: after a crash, a new log would look merely unsure."""
+        """Every log directory keeps all known losses: after a crash, a new log would look merely unsure.
+
+        The record of the run follows them, since it makes the next start rely on them.
+        """
         with self._storing[path]:
             with self._partitions.state_change_lock:
                 online = self._partitions.online()
                 known = self._pending | {each.topic_partition: lasting_doubt(each.replica.state) for each in online}
             lost = {tp for tp, doubt in known.items() if doubt is Doubt.LOST}
-            if self._stored_losses.get(path, lost) == lost or path not in self._logs.live_log_dirs:
+            if path not in self._stored_losses or path not in self._logs.live_log_dirs:
                 return
             try:
-                write_losses(path, lost)
-                self._stored_losses[path] = lost
+                if self._stored_losses[path] != lost:
+                    write_losses(path, lost)
+                    self._stored_losses[path] = lost
             except OSError as error:
                 self._logs.report_failure(path, f"recording which logs have lost records: {error}")
+                return
+            if self._stored_epochs.get(path) != (epoch := self._broker_epoch):
+                with suppress(OSError):  # without the record, the next start takes every absent log for lost
+                    write_run(path, epoch, len(self._logs.log_dirs))
+                    self._stored_epochs[path] = epoch
 
     def store(self, broker_epoch: int, directory: str, closed: Iterable[PartitionLog]) -> None:
         """At the clean stop of a log directory. Raises `OSError`."""

@@ -37,6 +37,8 @@ class Resumed(NamedTuple):
     """That of the broker's last run; None if that was of another release."""
     newer: list[PartitionLog]
     """The logs that are newer than states which have stayed in ZooKeeper."""
+    last_epoch: int | None = None
+    """The broker epoch of the last run, unless that is unknown or ZooKeeper has gone back."""
 
 
 def resume(zk: ZkClient, logs: LogManager, register: Callable[[], int]) -> Resumed:
@@ -63,7 +65,8 @@ def resume(zk: ZkClient, logs: LogManager, register: Callable[[], int]) -> Resum
             forget_clean_stop(path)  # or a start after a kill would take its zxid for another restore
     if last is None:
         return Resumed(broker_epoch, None, newer)
-    return Resumed(broker_epoch, last.broker_epoch if last.broker_epoch in stops.values() else last.stat.mzxid, newer)
+    last_zxid = last.broker_epoch if last.broker_epoch in stops.values() else last.stat.mzxid
+    return Resumed(broker_epoch, last_zxid, newer, None if later else last.broker_epoch)
 
 
 class Stop:

@@ -9,6 +9,7 @@ from functools import partial
 
 from odradek.broker.replication._availability import is_free, when_free
 from odradek.broker.replication._replica.state import (
+    OnlyCopy,
     awaits_controller,
     is_outdated_leader,
     must_describe_log,
@@ -85,6 +86,7 @@ def _report(partition: Partition) -> Report:
     report = Report(topic=topic, partition=number, leader_epoch=own.told_epoch, doubt=Doubt.LOST)
     report.resigns, report.history = resigns(own), own.history
     if log is None:
+        report.lacks_only_copy = partition.replica.only_copy is OnlyCopy.MISSING
         return report
     start, end = log.log_start_offset, log.log_end_offset
     if log.gap_offset is not None and log.gap_offset >= partition.environment.log_manager.first_dirty_offset(log):

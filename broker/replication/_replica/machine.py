@@ -22,6 +22,7 @@ from odradek.broker.replication._replica.state import (
     Dispute,
     Drain,
     Membership,
+    OnlyCopy,
     ReplicaState,
     Role,
     StoreWait,
@@ -202,12 +203,17 @@ class Replica:
     The other attributes follow from the state. They exist because each request asks for them.
     """
 
-    __slots__ = ("_changes", "_name", "acknowledged", "is_leader", "leader_epoch", "may_serve", "state", "takes_writes")
+    __slots__ = (
+        "_changes", "_name", "acknowledged", "is_leader", "leader_epoch", "may_serve", "only_copy", "state",
+        "takes_writes",
+    )  # fmt: skip
 
     def __init__(self, name: object, changes: Changes = UNWATCHED) -> None:
         """`name` stands for the partition in the broker's log."""
         self._name, self._changes = name, changes
         self.acknowledged = Acknowledged()
+        self.only_copy = OnlyCopy.UNAFFECTED
+        """This is set under the state change lock, and decides whether the replica takes a role at all."""
         self._set(shared(ReplicaState()))
 
     def take(self, event: Event) -> ReplicaState:

@@ -57,6 +57,14 @@ class Drain(Enum):
     """It follows, and is about to lead."""
 
 
+class OnlyCopy(Enum):
+    """Of a replica that no other can stand in for: see `_health/only_copies.py`."""
+
+    UNAFFECTED = auto()
+    MISSING = auto()
+    GIVEN_UP = auto()
+
+
 class Dispute(NamedTuple):
     """`leader` lacks committed records that this replica has from `offset` on."""
 

@@ -30,6 +30,10 @@ class HighWatermarkCheckpoints:
         """The checkpointed high watermark of a log, 0 if it has none; the log clamps it to its own bounds."""
         return self._found_in(log.parent_dir).get(tp, 0)
 
+    def found(self) -> set[TopicPartition]:
+        """The partitions that had an entry at the start."""
+        return {tp for path in self._log_manager.live_log_dirs for tp in self._found_in(path)}
+
     def _found_in(self, directory: str) -> Mapping[TopicPartition, int]:
         found = self._found.get(directory)
         if found is None:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
-from odradek.cli._replicas.log_dirs import directories_of
+from odradek.cli._replicas.log_dirs import directories_of, held_back_on
 from odradek.cli._replicas.reassignments import Ongoing, ongoing
 from odradek.client._configs import describe_configs
 from odradek.client._damage import Damaged, damage_lines, damaged, unchecked
@@ -27,7 +27,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.protocol._replica_tags import MARK, HeldBack, History, OutsideReplica, carried
+from odradek.network.protocol._replica_tags import MARK, History, OutsideReplica
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
@@ -158,6 +158,8 @@ class Picture:
     """The partitions with several replicas on one machine, apart from those that are being reassigned."""
     _running: dict[TopicPartition, Ongoing] = field(default_factory=dict, kw_only=True)
     _isolated: list[int] = field(default_factory=list, kw_only=True)
+    _missing_copies: dict[int, list[TopicPartition]] = field(default_factory=dict, kw_only=True)
+    """By broker: the partitions whose only copy it should have, and lacks."""
     _machines: Machines = field(default_factory=Machines, kw_only=True)
 
     @property
@@ -263,7 +265,8 @@ def look(client: ClusterClient) -> Picture:
             picture._isolated += [] if seen._isolated is None else [broker]
             picture.seen[broker] = frozenset(seen.brokers)
             picture.disks += _disks(client, broker)
-            held_back = _held_back(client, broker)
+            held_back = held_back_on(client, broker, _TIMEOUT_MS)
+            picture._missing_copies[broker] = sorted(TopicPartition(it.topic, it.partition) for it in held_back.missing)
             picture._outside += [(broker, each) for each in held_back.outside]
             if picture.under_replicated:
                 picture._held_back |= {TopicPartition(it.topic, it.partition): it.absent for it in held_back.partitions}
@@ -306,7 +309,7 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         tell(Severity.CRITICAL, "no controller")
     if picture.offline:
         tell(Severity.CRITICAL, f"{counted(len(picture.offline), 'partition')} without a leader", picture.offline)
-    for line in summary(waits(picture.metadata)):
+    for line in (*_missing_lines(picture), *summary(waits(picture.metadata))):
         tell(Severity.CRITICAL, line)
     for is_served, line in damage_lines(picture._damage):
         tell(Severity.CRITICAL if is_served else Severity.WARNING, line)
@@ -364,6 +367,16 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         text = f"{skew} % of the partitions are not led by their preferred replica; run `odradek elect-leaders --all`"
         tell(Severity.WARNING, text)
     return sorted(found, key=lambda finding: -finding.severity)
+
+
+def _missing_lines(picture: Picture) -> list[str]:
+    return [
+        _listing(f"broker {broker} lacks the only copy of {counted(len(missing), 'partition')}", missing)
+        + ". They stay offline. Mount its disk or correct log.dirs, and restart it. If the records are lost for good, "
+        "`odradek log give-up --missing` starts all such partitions empty"
+        for broker, missing in picture._missing_copies.items()
+        if missing
+    ]
 
 
 def _unfollowed(picture: Picture) -> list[int]:
@@ -440,11 +453,6 @@ def _disks(client: ClusterClient, broker: int) -> list[Disk]:
         inodes = round(100 * (1 - result.usable_inodes / result.total_inodes)) if result.total_inodes > 0 else None
         found.append(Disk(broker, result.log_dir, used, usable, bool(result.error_code), hangs, *full, inodes))
     return found
-
-
-def _held_back(client: ClusterClient, broker: int) -> HeldBack:
-    response = client.call_broker(broker, DescribeLogDirsRequest(topics=[], unknown_tags=MARK), _TIMEOUT_MS)
-    return carried(response, HeldBack) or HeldBack()
 
 
 def _ends(client: ClusterClient, broker: int, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:

@@ -16,6 +16,7 @@ from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import ConnectionFailed
+from odradek.network.protocol._replica_tags import MARK, HeldBack, carried
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (
     DescribableLogDirTopic,
@@ -72,6 +73,13 @@ def directories_of(
     response = client.call_broker(broker, DescribeLogDirsRequest(topics=asked, include_file_systems=True), TIMEOUT_MS)
     check_code(response.error_code, None, f"log directories of broker {broker}")
     return sorted(response.results, key=lambda result: result.log_dir)
+
+
+def held_back_on(client: ClusterClient, broker: int, timeout_ms: int = TIMEOUT_MS) -> HeldBack:
+    """It is empty for Apache Kafka. Raises like `directories_of`."""
+    response = client.call_broker(broker, DescribeLogDirsRequest(topics=[], unknown_tags=MARK), timeout_ms)
+    check_code(response.error_code, None, f"log directories of broker {broker}")
+    return carried(response, HeldBack) or HeldBack()
 
 
 def _brokers(client: ClusterClient, text: str | None) -> list[int]:

@@ -19,6 +19,7 @@ from odradek.log._remote.rebuilding import plan_rebuild, why_outdated
 from odradek.log.files.checkpoint import START_CHECKPOINT
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import ConnectionFailed
+from odradek.network.protocol._replica_tags import GiveUp, tags_of
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -315,6 +316,15 @@ class Recovery:
                 broker.start()
         if not self.cluster.runtime.run(lambda: all(each.serving for each in brokers), REST_MS):
             raise InvariantBroken(Invariant.RESTART, f"a broker cannot start: {[each.failed for each in brokers]}")
+        if len(brokers) == 1 and self.cluster.state_of(PARTITION) is not None:
+            self._give_up_if_missing(brokers[0])
+
+    def _give_up_if_missing(self, broker: SimBroker) -> None:
+        """The operator runs `odradek log give-up --missing`."""
+        manager = broker.server.context.replica_manager
+        if manager.log_manager.get_log(PARTITION) is None:
+            self._until("the partition has no replica", lambda: manager.partitions.get(PARTITION))
+            self._ask(broker, DeleteRecordsRequest(unknown_tags=tags_of(GiveUp(is_for_missing=True))), 2)
 
     def _stop(self, brokers: list[SimBroker], is_clean: bool) -> None:
         for broker in brokers:
