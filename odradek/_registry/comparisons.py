@@ -276,7 +276,10 @@ class Comparisons:
         uncompared = []
         for version in versions:
             try:
-                if reasons := await self._reasons(caller, schema, version, config):
+                reasons = await self._reasons(caller, schema, version, config)
+                if not reasons and rules.directions(config):
+                    reasons = await self._changed_meanings(caller, schema, version, versions[0])
+                if reasons:
                     return Verdict(reasons, [])
             except (InvalidSchemaError, RestError):
                 if await self._prints_of(version) is not None:
@@ -296,6 +299,24 @@ class Comparisons:
                 roles = f"the reader is {names[0]} and the writer is {names[1]}"
                 found += [*reasons, f"Under {config[settings.LEVEL]} compatibility, {roles}"]
         return found
+
+    async def _changed_meanings(self, caller: Caller, schema: Schema, version: Version, latest: Version) -> list[str]:
+        """What `latest` has already changed of an earlier version is tolerated, so that the subject can evolve."""
+        new, old = rules.source(self._state, version.context, schema), self._source(version)
+        reasons = await self._pool.changed_meanings(new, old)
+        if reasons and version is not latest and await self._prints_of(latest) is not None:
+            tolerated = await self._pool.changed_meanings(self._source(latest), old)
+            places = {each.partition(": ")[0] for each in tolerated}
+            reasons = [each for each in reasons if each.partition(": ")[0] not in places]
+        if not reasons:
+            return []
+        if not await self._may_read_references(caller, version.context, schema, version.schema):
+            reasons = [_WITHHELD]
+        return [
+            *reasons,
+            f"The new schema is the reader, and would change the meaning of values of version {version.version}. Add a "
+            "new field instead, or register it under the compatibility level NONE",
+        ]
 
     async def _may_read_references(self, caller: Caller, context: str, *schemas: Schema) -> bool:
         subjects = {name for each in schemas for name in rules.referenced_subjects(self._state, context, each)}

@@ -87,6 +87,8 @@ class Translation:
     def __init__(self, document: Any, references: Iterable[tuple[str, Any]]) -> None:
         self.formats: dict[int, str] = {}
         """By a node's id. Only up to draft 7 is `format` more than an annotation."""
+        self.encodings: dict[int, str] = {}
+        """The annotation `contentEncoding`, by a node's id."""
         self._is_dynamic = False
         self._referred: set[str] = set()
         self._drafts: dict[int, _Draft] = {}
@@ -150,6 +152,8 @@ class Translation:
             return self._nodes[identity]
         node = self._nodes[identity] = {}
         draft = self._drafts[id(schema)]
+        if isinstance(encoding := schema.get("contentEncoding"), str):
+            self.encodings[id(node)] = encoding.lower()
 
         def inner(each: Any) -> Node:
             if isinstance(each, bool):

@@ -58,6 +58,13 @@ class AvroType:
         return self.logical == "decimal" and self.attributes["precision"] <= MAX_PRECISION
 
 
+def logical_type(schema: Mapping[str, Any]) -> str | None:
+    """The logical type that gives a scalar its unit or scale, if it has a valid one."""
+    logical = str(schema.get("logicalType"))
+    is_valid = schema["type"] in _LOGICAL.get(logical, ()) and (logical != "decimal" or schema.get("precision"))
+    return logical if is_valid else None
+
+
 def avro_type(parsed: Any, named: Mapping[str, Any]) -> AvroType:
     """The tree of a schema that fastavro has parsed. A recursive schema gives a graph with cycles."""
     built: dict[int, AvroType] = {}
@@ -84,8 +91,6 @@ def avro_type(parsed: Any, named: Mapping[str, Any]) -> AvroType:
             return record
         if kind in ("array", "map"):
             return AvroType(kind, children=(build(schema["items" if kind == "array" else "values"]),))
-        logical = str(schema.get("logicalType"))
-        is_valid = kind in _LOGICAL.get(logical, ()) and (logical != "decimal" or schema.get("precision"))
-        return AvroType(kind, schema, logical if is_valid else None)
+        return AvroType(kind, schema, logical_type(schema))
 
     return build(parsed)

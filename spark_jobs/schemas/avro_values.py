@@ -36,6 +36,10 @@ def scalar_converter(writer: AvroType, reader: AvroType) -> Convert | None:
         return _symbols(writer, reader)
     if reader.kind in ("float", "double"):
         return None if writer.kind not in ("int", "long") else to_float if reader.kind == "float" else to_double
+    if (reader.logical == "decimal" and not writer.logical) or (
+        writer.logical == "decimal" and reader.kind == "string"
+    ):
+        raise ResolutionError(f"{writer.logical or writer.name} cannot be read as {reader.logical or reader.name}")
     if reader.logical is None:
         return None
     written = writer if writer.logical else reader
@@ -53,8 +57,8 @@ def scalar_converter(writer: AvroType, reader: AvroType) -> Convert | None:
 
 
 def _time_unit(written: str, wanted: str) -> Convert | None:
-    family, _, unit = written.removeprefix("local-").partition("-")
-    wanted_family, _, wanted_unit = wanted.removeprefix("local-").partition("-")
+    family, _, unit = written.rpartition("-")
+    wanted_family, _, wanted_unit = wanted.rpartition("-")
     factor = 0
     if family == wanted_family:
         factor = _PER_SECOND["micros" if wanted in TIMESTAMPS else wanted_unit] // _PER_SECOND[unit]

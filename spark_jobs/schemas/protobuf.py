@@ -24,7 +24,7 @@ from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas._carried import MAX_TYPES
 from odradek.spark_jobs.schemas._columnar.program import Program
 from odradek.spark_jobs.schemas._columnar.protobuf_plan import protobuf_program
-from odradek.spark_jobs.schemas._protobuf_changes import check_numbers, may_change_numbers
+from odradek.spark_jobs.schemas._protobuf_changes import check_values, may_change_values
 from odradek.spark_jobs.schemas._shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 from odradek.spark_jobs.schemas.framing import FrameError, message_path
@@ -75,7 +75,7 @@ class ProtobufDecoder:
         try:
             message = self._class.FromString(payload[at:])
             if own_class is not None:
-                check_numbers(own_class.FromString(payload[at:]), message)
+                check_values(own_class.FromString(payload[at:]), message)
             return message
         except Exception as error:  # DecodeError, of whichever implementation is there
             raise RecordError(f"schema {writer.id}: {error}") from None
@@ -110,7 +110,7 @@ class ProtobufDecoder:
         file = _compile(schema)
         paths = messages_by_path(schema, file)
         own = file.pool.FindMessageTypeByName(self._name) if self._name in paths.values() else None
-        is_lossy = own is not None and may_change_numbers(own, self._class.DESCRIPTOR)
+        is_lossy = own is not None and may_change_values(own, self._class.DESCRIPTOR)
         return _Writer(paths, message_factory.GetMessageClass(own) if is_lossy else None)
 
 

@@ -57,6 +57,9 @@ class Pool:
     async def reasons(self, reader, writer, lenient):
         return operations.reasons(reader, writer, lenient)
 
+    async def changed_meanings(self, reader, writer):
+        return operations.changed_meanings(reader, writer)
+
 
 class User(Caller):
     """May do everything, except with the subjects in `denied`."""

@@ -12,7 +12,7 @@ from typing import Any
 from odradek._registry.formats.avro_schema import CONTENT, AvroSchema, Type, namespace, simple_name
 from odradek._registry.formats.values import Reason, below
 
-_PROMOTED_FROM = {
+PROMOTED_FROM = {
     "long": ("int",),
     "float": ("int", "long"),
     "double": ("int", "long", "float"),
@@ -31,7 +31,7 @@ def reasons(reader: AvroSchema, writer: AvroSchema) -> list[Reason]:
         found = _Resolution(reader, writer).compare(reader.root, writer.root)
     except _AmbiguousFieldError as error:
         return list(error.args)
-    return below(simple_name(_label(_expanded(reader, reader.root))), found)
+    return below(simple_name(label(expanded(reader, reader.root))), found)
 
 
 class _Resolution:
@@ -60,20 +60,20 @@ class _Resolution:
         return found
 
     def _differences(self, reader: Type, writer: Type) -> Iterator[Reason]:
-        read, written = _expanded(self._reader, reader), _expanded(self._writer, writer)
-        kind = _kind(read)
+        read, written = expanded(self._reader, reader), expanded(self._writer, writer)
+        kind = kind_of(read)
         if isinstance(writer, list):
             for branch in writer:
                 yield from self.compare(reader, branch)
         elif isinstance(reader, list):
             if all(self.compare(branch, writer) for branch in reader):
-                yield Reason("MISSING_UNION_BRANCH", "", f"no branch of the reader's union reads {_label(written)}")
+                yield Reason("MISSING_UNION_BRANCH", "", f"no branch of the reader's union reads {label(written)}")
                 for branch in reader:
-                    if simple_name(_label(_expanded(self._reader, branch))) == simple_name(_label(written)):
+                    if simple_name(label(expanded(self._reader, branch))) == simple_name(label(written)):
                         yield from self.compare(branch, writer)
-        elif kind != _kind(written):
-            if _kind(written) not in _PROMOTED_FROM.get(kind, ()):
-                yield Reason("TYPE_MISMATCH", "", f"the reader's {kind} cannot read the writer's {_kind(written)}")
+        elif kind != kind_of(written):
+            if kind_of(written) not in PROMOTED_FROM.get(kind, ()):
+                yield Reason("TYPE_MISMATCH", "", f"the reader's {kind} cannot read the writer's {kind_of(written)}")
         elif kind in CONTENT:
             content = CONTENT[kind]
             yield from below("[]" if kind == "array" else "{}", self.compare(read[content], written[content]))
@@ -112,15 +112,15 @@ def _named_differences(reader: dict[str, Any], writer: dict[str, Any]) -> Iterat
         yield Reason("MISSING_ENUM_SYMBOLS", "", f"the reader's enum has no default and lacks {', '.join(missing)}")
 
 
-def _expanded(schema: AvroSchema, given: Type) -> dict[str, Any]:
+def expanded(schema: AvroSchema, given: Type) -> dict[str, Any]:
     if isinstance(given, str):
         return schema.named.get(given, {"type": given})
     return {"type": "union"} if isinstance(given, list) else given
 
 
-def _kind(expanded: dict[str, Any]) -> str:
-    return "record" if expanded["type"] == "error" else str(expanded["type"])
+def kind_of(definition: dict[str, Any]) -> str:
+    return "record" if definition["type"] == "error" else str(definition["type"])
 
 
-def _label(expanded: dict[str, Any]) -> str:
-    return str(expanded.get("name", expanded["type"]))
+def label(definition: dict[str, Any]) -> str:
+    return str(definition.get("name", definition["type"]))

@@ -19,7 +19,14 @@ from odradek.log._limited_process import REQUEST, read_request, respond, run_lim
 from odradek.schemas.errors import MissingPackageError
 
 _OPERATIONS: dict[str, Callable[..., Any]] = {
-    each.__name__: each for each in (operations.parse, operations.serialized, operations.resolved, operations.reasons)
+    each.__name__: each
+    for each in (
+        operations.parse,
+        operations.serialized,
+        operations.resolved,
+        operations.reasons,
+        operations.changed_meanings,
+    )
 }
 # Enough for a schema at the nesting limit, and small enough for the stack.
 _RECURSION_LIMIT = 4000

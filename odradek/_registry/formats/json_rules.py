@@ -241,7 +241,7 @@ class _Proof:
                     "or compatibilityPolicy to LENIENT"
                 )
                 found = [Reason("PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", "", text)]
-            yield from below(_step("properties", name), found)
+            yield from below(pointer_step("properties", name), found)
 
     def _other_properties(self, part: Node, writer: Parts) -> Iterator[Reason]:
         """The properties that neither schema names. It is enough that one part of the writer restricts them."""
@@ -249,7 +249,7 @@ class _Proof:
         for pattern, node in patterns.items():
             attempts = [self._all_read(node, _for_pattern(each, pattern)) for each in writer or ({},)]
             found = min(attempts, key=len)
-            yield from below(_step("patternProperties", pattern), found)
+            yield from below(pointer_step("patternProperties", pattern), found)
         for node in values.additional(part):
             if self._lenient and (values.is_nothing(node) or not any(map(values.additional, writer))):
                 continue
@@ -275,17 +275,17 @@ class _Proof:
         for name in part.get("required", ()):
             if name not in present:
                 text = "the reader requires this property, which the writer may omit"
-                yield Reason("REQUIRED_ATTRIBUTE_ADDED", _step("properties", name), text)
+                yield Reason("REQUIRED_ATTRIBUTE_ADDED", pointer_step("properties", name), text)
         for name, needed in part.get("dependentRequired", {}).items():
             implied = {other for each in writer for other in each.get("dependentRequired", {}).get(name, ())}
             if is_possible(name) and (missing := sorted(set(needed) - present - implied - {name})):
                 text = f"only the reader requires {', '.join(missing)} together with this property"
-                yield Reason("DEPENDENCY_ARRAY_EXTENDED", _step("properties", name), text)
+                yield Reason("DEPENDENCY_ARRAY_EXTENDED", pointer_step("properties", name), text)
         for name, node in part.get("dependentSchemas", {}).items():
             if is_possible(name):
                 known = flattened(each.get("dependentSchemas", {}).get(name, {}) for each in writer)
                 yield from below(
-                    _step("dependentSchemas", name), self.compare(flattened([node]), writer + known, "object")
+                    pointer_step("dependentSchemas", name), self.compare(flattened([node]), writer + known, "object")
                 )
 
 
@@ -339,5 +339,5 @@ def _shown(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False, default=float)
 
 
-def _step(keyword: str, name: str) -> str:
+def pointer_step(keyword: str, name: str) -> str:
     return f"/{keyword}/{name.replace('~', '~0').replace('/', '~1')}"

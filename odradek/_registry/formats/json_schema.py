@@ -21,9 +21,10 @@ class JsonSchema:
                 references.append((name, json_text.read(text, _number)))
         self._document = json_text.read(source.text, _number)
         try:
-            self.root = Translation(self._document, references).root
+            translation = Translation(self._document, references)
         except TranslationError as error:
             raise InvalidSchemaError(str(error)) from None
+        self.root, self.encodings = translation.root, translation.encodings
 
     def printed(self) -> Parsed:
         """The canonical and the normalized text."""

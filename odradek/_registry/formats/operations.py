@@ -66,6 +66,26 @@ def reasons(reader: Source, writer: Source, lenient: bool = False) -> list[str]:
     return [str(each) for each in below("", found)]
 
 
+def changed_meanings(reader: Source, writer: Source) -> list[str]:
+    """Where `reader` would silently take a value of `writer` for another."""
+    if reader.kind != writer.kind:
+        return []
+    with _translated_errors():
+        if reader.kind == AVRO:
+            from odradek._registry.formats.meaning import avro
+
+            found = avro.changes(_load(reader), _load(writer))
+        elif reader.kind == JSON:
+            from odradek._registry.formats.meaning import json_schema
+
+            found = json_schema.changes(_load(reader), _load(writer))
+        else:
+            from odradek._registry.formats.meaning import protobuf
+
+            found = protobuf.changes(_load(reader), _load(writer))
+        return [str(each) for each in below("", found)]
+
+
 def _load(source: Source) -> Any:
     source.check_limits()
     size = len(source.text) + sum(len(name) + len(text) for name, text in source.references)

@@ -101,6 +101,10 @@ class Pool:
         """Why `reader` cannot read the data of `writer`; empty if it can."""
         return list(await self._call("reasons", [reader, writer], lenient))
 
+    async def changed_meanings(self, reader: Source, writer: Source) -> list[str]:
+        """Where `reader` would silently take a value of `writer` for another."""
+        return list(await self._call("changed_meanings", [reader, writer]))
+
     async def close(self) -> None:
         """End the children. Calls in progress and later calls raise UnavailableError."""
         self._is_closed = True

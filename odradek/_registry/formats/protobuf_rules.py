@@ -54,8 +54,8 @@ def reasons(reader: ProtobufSchema, writer: ProtobufSchema) -> list[Reason]:
         return [Reason("PACKAGE_CHANGED", "the package", text)]
     found: list[Reason] = []
     pairs: list[tuple[Any, Any]] = []
-    readable = dict(_messages(reader.pool.FindFileByName(MAIN).message_types_by_name.values()))
-    for name, message in _messages(writer.pool.FindFileByName(MAIN).message_types_by_name.values()):
+    readable = messages_of(reader)
+    for name, message in messages_of(writer).items():
         if name in readable:
             pairs.append((readable[name], message))
         else:
@@ -69,6 +69,11 @@ def reasons(reader: ProtobufSchema, writer: ProtobufSchema) -> list[Reason]:
                 seen.add(names)
                 pairs.append(pair)
     return found
+
+
+def messages_of(schema: ProtobufSchema) -> dict[str, Any]:
+    """The descriptors of a file's messages, also the nested ones, by full name."""
+    return dict(_messages(schema.pool.FindFileByName(MAIN).message_types_by_name.values()))
 
 
 def _messages(messages: Iterable[Any]) -> Iterator[tuple[str, Any]]:

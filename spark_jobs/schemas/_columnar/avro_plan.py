@@ -160,7 +160,7 @@ def _scalar(node: int, writer: AvroType, convert: Convert | None, kind: pa.DataT
     if writer.kind in ("bytes", "string", "fixed"):
         if convert is None:
             return lambda cells: cells.binary(node, kind)
-        return _decimals(node, convert, kind, not writer.logical or writer.attributes.get("scale", 0) == kind.scale)
+        return _decimals(node, convert, kind, writer.attributes.get("scale", 0) == kind.scale)
     if convert is None:
         return lambda cells: cells.numbers(node, kind)
     if pa.types.is_floating(kind):

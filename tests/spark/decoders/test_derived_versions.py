@@ -1,6 +1,7 @@
 """Histories of deployments that derive their schemas, read by fastavro, Protobuf's own parser and jsonschema."""
 
 import base64
+import contextlib
 import functools
 import io
 import itertools
@@ -17,6 +18,8 @@ import pytest
 from fastavro.read import SchemaResolutionError
 from google.protobuf import message_factory
 
+from odradek._registry.formats.operations import changed_meanings
+from odradek._registry.formats.values import Source
 from odradek.schemas.errors import RegistryError, UnsupportedSchemaError
 from odradek.schemas.protobuf import compile_schema
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF, FolderRegistry, Schema
@@ -298,3 +301,15 @@ def test_a_number_that_another_field_has_taken_is_refused():
         subject.deploy(x=pa.int64(), y=pa.int64())
     versions = [Earlier(n, subject.registry.by_id(n), is_deleted=n == 1) for n in (2, 1)]
     assert "x = 2;" in next_schema(PROTOBUF, pa.struct({"x": pa.int64()}), versions).text
+
+
+@pytest.mark.parametrize("format_", [AVRO, PROTOBUF, JSON])
+def test_the_registry_finds_no_change_of_meaning_in_a_derived_version(format_):
+    derived = 0
+    for old, new in itertools.permutations([*VALUES, pa.decimal128(5, 2)], 2):
+        first = next_schema(format_, pa.struct({"a": old, "b": pa.string()}), [])
+        with contextlib.suppress(ValueError):
+            second = next_schema(format_, pa.struct({"b": pa.string(), "a": new}), [Earlier(1, first)])
+            assert changed_meanings(Source(format_, second.text), Source(format_, first.text)) == [], (old, new)
+            derived += 1
+    assert derived > 10

@@ -176,6 +176,11 @@ def test_resolution(writer: Any, reader: Any, value: Any, expected: Any) -> None
             "nanos cannot be read as timestamp-micros",
         ),
         (money(5, 2), money(5, 1), Decimal("1.25"), "does not fit"),
+        ("string", money(20, 2), "12.50", "string cannot be read as decimal"),
+        ("bytes", ["null", money(20, 2)], b"12.50", "bytes cannot be read as decimal"),
+        (money(5, 2), "string", Decimal("0.65"), "decimal cannot be read as string"),
+        (logical("long", "timestamp-millis"), logical("long", "local-timestamp-millis"), 1, "cannot be read as local"),
+        (logical("long", "local-timestamp-millis"), logical("long", "timestamp-micros"), 1, "cannot be read as time"),
         (
             [{**CREATED, "namespace": "a"}, {**CREATED, "namespace": "b"}],
             [{**CREATED, "namespace": "a"}, "string"],

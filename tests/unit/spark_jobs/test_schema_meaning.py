@@ -41,6 +41,36 @@ def test_json_text_keeps_every_digit(way, for_table):
     assert "is not an integer" in errors[len(texts)]
 
 
+@pytest.mark.parametrize("way", [RowByRow, lambda decoder: decoder], ids=["rows", "columns"])
+@pytest.mark.parametrize(
+    ("writer", "reader", "kept", "refused", "reason"),
+    [
+        ("int64 a = 1; int64 b = 2;", "int64 b = 1; int64 a = 2;", b"", b"\x08\1", "that of the writer's a"),
+        ("repeated string a = 1;", "string a = 1;", b"\n\1x", b"\n\1x\n\1y", "it has 2 values"),
+        ("int32 a = 1;", "bytes a = 1;", b"", b"\x08\7", "7 cannot be read"),
+        (
+            "enum E { Z = 0; PAID = 1; VOID = 2; OPEN = 3; } E a = 1;",
+            "enum E { Z = 0; VOID = 1; PAID = 2; RENAMED = 3; } E a = 1;",
+            b"\x08\3", b"\x08\1", "PAID has another meaning",
+        ),
+    ],
+)  # fmt: skip
+def test_only_the_protobuf_records_whose_values_would_change_are_refused(way, writer, reader, kept, refused, reason):
+    texts = (f'syntax = "proto3"; message M {{ {body} }}' for body in (reader, writer))
+    work = reading(*(Schema(number, PROTOBUF, text) for number, text in enumerate(texts)))
+    _, errors = work.decode(way(work._decoder()), pa.array([frame_head(1) + b"\0" + each for each in (kept, refused)]))
+    assert list(errors) == [1]
+    assert reason in errors[1]
+
+
+@pytest.mark.parametrize("way", [RowByRow, lambda decoder: decoder], ids=["rows", "columns"])
+def test_a_string_is_not_read_as_a_decimal(way):
+    price = {"type": "bytes", "logicalType": "decimal", "precision": 20, "scale": 2}
+    work = reading(record(AVRO, price), Schema(9, AVRO, record(AVRO, "string").text))
+    _, errors = work.decode(way(work._decoder()), pa.array([frame_head(9) + b"\x0a12.50"]))
+    assert "string cannot be read as decimal" in errors[0]
+
+
 def test_a_json_version_is_compiled_only_for_a_record_that_needs_it(monkeypatch):
     compiled, compile_ = [], fastjsonschema.compile
     monkeypatch.setattr(fastjsonschema, "compile", lambda each, **more: compiled.append(each) or compile_(each, **more))

@@ -81,9 +81,7 @@ def _conformed(kind: pa.DataType, earlier: Types) -> Any:
     if own.logical == "decimal":
         scale = agreed(within(earlier, lambda each: [each.attributes.get("scale", 0)]), "scale")
         precision = min(kind.precision - kind.scale + scale, MAX_PRECISION)
-        return (
-            schema if scale == kind.scale else _decimal(max(precision, earlier[0].part.attributes["precision"]), scale)
-        )
+        return _decimal(max(precision, earlier[0].part.attributes["precision"]), scale)
     if units := within(earlier, lambda each: [] if each.logical in (None, "decimal") else [each.logical]):
         return {"type": own.kind, "logicalType": agreed(units, "unit")}
     # As the reader's type, a value that it would round fails when it is written.
