@@ -74,6 +74,13 @@ class LogDurability(LogBase):
     def _stored(self) -> Stored:
         return Stored(self._stored_start, self._stored_front, self._stored_epoch)
 
+    @property
+    def stored_start(self) -> int:
+        """The log start offset without the deletions that a kill would undo."""
+        start = self.start
+        is_stored = self._stored_start >= start.deleted_below or not self.env._records_starts
+        return start.offset if is_stored else self._stored_start
+
     def store_start_soon(self) -> None:
         """Or a kill would bring deleted records back until the next checkpoint, which may be a minute away."""
         if self.env._records_starts:

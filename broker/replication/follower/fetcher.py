@@ -38,6 +38,7 @@ from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
+from odradek.log._directory.log_dir import Lane
 from odradek.log._disk import AWAITED
 from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError
 from odradek.log.partition.partition_log import PartitionLog
@@ -53,6 +54,8 @@ from odradek.timer.worker import Worker, Workers
 logger = logging.getLogger("broker.replication.follower.fetcher")
 
 SHUTDOWN_MS = 30_000
+_STORING_MS = 20
+"""How long a fetch may wait while a log start offset is being stored."""
 _UNLISTED_MS = 100
 _COMPARING = ReplicaState._COMPARING
 
@@ -144,6 +147,7 @@ class ReplicaFetcher:
         self.answered_ns = 0
         """The monotonic time of the leader's last response to a fetch."""
         self._wanted = Wanted(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
+        self._storing: list[TopicPartition] = []  # the next round looks at their starts again
         self._moved_high_watermarks: list[TopicPartition] = []
         # Of the response that is being applied.
         self._received: list[tuple[TopicPartition, Partition, int]] = []
@@ -271,10 +275,13 @@ class ReplicaFetcher:
         max_bytes: int | None = self._partition_max_bytes
         if self._reserves.is_tight and (max_bytes := self._room.max_bytes(log, state)) is None:
             return None
+        if (start := log.stored_start) != log.start.offset:  # DeleteRecords waits for the start that is told here
+            log.env.disks[log.parent_dir].submit(Lane.URGENT, log.store_start, [tp])
+            self._storing.append(tp)
         item = (
             state.topic_id,
             state.fetch_offset,
-            log.start.offset,
+            start,
             max_bytes,
             state.current_leader_epoch,
             state.last_fetched_epoch if self._truncates_on_fetch else -1,
@@ -284,6 +291,9 @@ class ReplicaFetcher:
     def _fetch(self) -> bool:
         with self._lock:
             self._wanted.update(self._clock.monotonic_ms())
+            if self._storing:
+                self._states.changed |= dict.fromkeys(self._storing)
+                self._storing, self._leader.wait_limit_ms = [], _STORING_MS
         wanted = self._wanted.partitions
         if not wanted:
             return False

@@ -54,6 +54,23 @@ def a_deletion_that_all_replicas_apply_writes_no_znode(site):
 
 
 @script
+def a_deletion_outlasts_a_kill_of_its_only_replica(site):
+    _delete_alone(site)
+    site.kill(1)
+    site.start(1)
+    assert site.cluster.brokers[1].server.log_manager.get_log(TP).log_start_offset == site.first
+
+
+@script
+def every_replica_has_stored_a_deletion_when_it_is_acknowledged(site):
+    site.begin()
+    site.delete_records(30)
+    site.kill(1, 2, 3)
+    site.start(2, 3)
+    _stays_deleted(site, 2, 3)
+
+
+@script
 def the_next_leader_applies_what_the_last_one_deleted_alone(site):
     _delete_alone(site)
     site.stop(1, 4)
