@@ -26,8 +26,15 @@ from odradek.network.server.server_config import ListenerConfig, SocketServerCon
 
 def log_config(config: KafkaConfig) -> LogConfig:
     """The settings of a topic without overrides."""
-    syncs = config.get_bool("odradek.default.sync.enable") and not config.is_set("log.flush.interval.messages")
-    return replace(LogConfig.from_mapping(topic_defaults(config)), syncs_sole_copy=syncs)
+
+    def applies(switch: str, key: str) -> bool:
+        return config.get_bool(switch) and not config.is_set(key)
+
+    return replace(
+        LogConfig.from_mapping(topic_defaults(config)),
+        syncs_sole_copy=applies("odradek.default.sync.enable", "log.flush.interval.messages"),
+        retains_from_arrival=applies("odradek.default.retention.enable", "log.retention.ms"),
+    )
 
 
 def log_manager_settings(config: KafkaConfig) -> LogManagerSettings:

@@ -12,7 +12,7 @@ from odradek.log.java_values import parse_double, parse_integer, trim
 MAX_INT64 = 2**63 - 1
 _TIME_INDEX_ENTRY_BYTES = 12
 _AS_TOTAL_RETENTION = -2
-_DEFAULT_RULES = {"flush.messages": "syncs_sole_copy"}
+_DEFAULT_RULES = {"flush.messages": "syncs_sole_copy", "retention.ms": "retains_from_arrival"}
 """The fields that depart from Kafka only while nobody has set a key, by that key."""
 
 
@@ -58,6 +58,9 @@ class LogConfig:
     remote_storage_enable: bool = False
     syncs_sole_copy: bool = False
     """Whether the disk acts as a follower where one machine has all replicas. Setting `flush.messages` ends that."""
+    retains_from_arrival: bool = False
+    """Whether a segment's age counts from its last write or upload, if that is later than its timestamps. Setting
+    `retention.ms` ends that."""
     _given: LogConfig | None = field(default=None, repr=False)
 
     # What follows from the settings, worked out once because every append asks for it.

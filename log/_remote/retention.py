@@ -4,6 +4,7 @@ deletes local segments that the store has."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import NamedTuple
@@ -20,7 +21,14 @@ from odradek.log.errors import OffsetMovedError
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.retention import _older_than, _sync_start_for_deletion, deletable, delete_oldest, over_size
+from odradek.log.partition.retention import (
+    _older_than,
+    _sync_start_for_deletion,
+    deletable,
+    delete_oldest,
+    over_size,
+    retained_from_ms,
+)
 
 
 class Span(NamedTuple):
@@ -125,7 +133,7 @@ def apply_total_retention(
                 return False  # the size and age of the oldest records are not known yet
             local = list(_local_spans(log, covered))
             active_size = _size_from(log.active_segment, covered)  # segment boundaries differ by replica
-        spans = [*(_remote_span(each) for each in uploaded if each.end_offset > start), *local]
+        spans = [*(_remote_span(config, each) for each in uploaded if each.end_offset > start), *local]
         excess = sum(span.size for span in spans) + active_size - config.retention_bytes
         for span in spans:
             is_over_size = config.retention_bytes >= 0 and excess >= span.size
@@ -152,8 +160,10 @@ def leave_store(log: PartitionLog, config: LogConfig) -> None:
             log.update_config(config.after_leaving_store)
 
 
-def _remote_span(segment: Segment) -> Span:
-    timestamp = segment.max_timestamp if segment.max_timestamp >= 0 else segment.uploaded_ms
+def _remote_span(config: LogConfig, segment: Segment) -> Span:
+    timestamp = segment.max_timestamp
+    if timestamp < 0 or config.retains_from_arrival:
+        timestamp = max(timestamp, segment.uploaded_ms)
     return Span(segment.end_offset, segment.size, timestamp)
 
 
@@ -161,7 +171,7 @@ def _local_spans(log: PartitionLog, start: int) -> Iterator[Span]:
     """Under the log's lock: the closed local segments from offset `start` on. Raises `OSError`."""
     for segment, following in pairwise(log.segments):
         if following.base_offset > start:
-            yield Span(following.base_offset, _size_from(segment, start), segment.largest_timestamp)
+            yield Span(following.base_offset, _size_from(segment, start), retained_from_ms(log.config, segment))
 
 
 def _size_from(segment: LogSegment, offset: int) -> int:
@@ -205,9 +215,15 @@ def _expired(log: PartitionLog) -> list[LogSegment]:
     by_size = deletable(log, over_size(log, config.local_size_limit))
     # Size goes first, as in total retention: an old segment behind younger ones goes when those have gone.
     kept_from = _end_of(log, by_size[-1]) if by_size else -1
-    # By its timestamp alone, a record dated ahead would keep all later segments on the disk.
-    is_old = _older_than(log, config.local_age_limit_ms, lambda each: min(each.largest_timestamp, each.modified_ms))
+    is_old = _older_than(log, config.local_age_limit_ms, partial(_local_from_ms, config))
     return deletable(log, lambda each, after: each.base_offset < kept_from or each.size == 0 or is_old(each, after))
+
+
+def _local_from_ms(config: LogConfig, segment: LogSegment) -> int:
+    """By its timestamp alone, a record dated ahead would keep all later segments on the disk."""
+    if config.retains_from_arrival and config.local_retention_ms < 0:
+        return segment.modified_ms
+    return min(segment.largest_timestamp, segment.modified_ms)
 
 
 def _uploaded(log: PartitionLog, covered_end: Callable[[], int]) -> list[LogSegment]:

@@ -32,7 +32,8 @@ def delete_old_segments(log: PartitionLog, *, _is_requested: bool = False) -> in
         if config.delete and not config.remote_storage_enable and log.env.may_expire(log.topic_partition):
             size, age = config.retention_bytes, config.retention_ms
             deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
-            by_age = partial(too_old, log, age)
+            time_of = attrgetter("largest_timestamp") if _is_requested else partial(retained_from_ms, config)
+            by_age = partial(_older_than, log, age, time_of)
             deleted += _expire(log, config, by_age, f"retention.ms={age}", may_spare=not _is_requested)
         return deleted
 
@@ -109,12 +110,14 @@ def over_size(log: PartitionLog, limit: int) -> Breach:
     return breach
 
 
-def too_old(log: PartitionLog, limit: int) -> Breach:
-    """Segments whose newest record is older than `limit` ms. Negative is no limit."""
-    return _older_than(log, limit, attrgetter("largest_timestamp"))
+def retained_from_ms(config: LogConfig, segment: LogSegment) -> int:
+    """The time from which `retention.ms` counts. Raises `OSError`."""
+    timestamp = segment.largest_timestamp
+    return max(timestamp, segment.modified_ms) if config.retains_from_arrival else timestamp
 
 
 def _older_than(log: PartitionLog, limit: int, time_of: Callable[[LogSegment], int]) -> Breach:
+    """Segments whose time is more than `limit` ms ago. Negative is no limit."""
     if limit < 0:
         return _never
     now = log.env.clock.wall_ms()

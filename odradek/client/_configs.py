@@ -15,6 +15,8 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 )
 
 TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE, GROUP_RESOURCE = 2, 4, 8, 32
+DEFAULT_CONFIG = 5
+"""The source of a value that nobody has set."""
 _SET, _DELETE = 0, 1
 
 

@@ -1,7 +1,8 @@
-"""A cluster for tests keeps records with old timestamps, unless its user has chosen a retention."""
+"""The default retention counts from a record's arrival, and a cluster for tests does not apply it at all."""
 
 from __future__ import annotations
 
+import os
 import time
 from datetime import UTC, datetime
 
@@ -87,7 +88,6 @@ def test_a_topic_chooses_later(cluster, setting):
         "log.retention.hours=168",
         "log.retention.check.interval.ms=300000",
         "log.initial.task.delay.ms=30000",
-        "odradek.default.retention.enable=true",
     ],
 )
 def test_a_broker_setting_chooses_even_with_its_default_value(setting):
@@ -106,10 +106,46 @@ def test_a_restart_keeps_them_and_a_dynamic_setting_chooses():
         wait_deleted(cluster, "old")
 
 
-def test_a_data_directory_has_kafkas_retention(tmp_path):
-    with Cluster(config=QUICK, data_dir=tmp_path) as cluster:
-        write_old(cluster, "old")
-        wait_deleted(cluster, "old")
+def pass_a_check(cluster, name):
+    """Returns after each broker has applied retention to the topics that exist."""
+    for topic in (f"{name}-1", f"{name}-2"):
+        write_old(cluster, topic, {"retention.ms": WEEK_MS})
+        first_segments = f"broker-*/data/{topic}-*/{0:020}.log"
+        eventually(lambda found=first_segments: not list(cluster.directory.glob(found)), "a retention check")
+
+
+@pytest.fixture
+def persistent(tmp_path):
+    """It has a server's retention, and two replicas."""
+    config = {"log.retention.check.interval.ms": 50, "log.initial.task.delay.ms": 0}
+    with Cluster(2, config=config, data_dir=tmp_path) as cluster:
+        write_old(cluster, "old", {})
+        pass_a_check(cluster, "first")
+        yield cluster
+
+
+def test_imported_records_stay_for_a_week_after_their_arrival(persistent):
+    segments = list(persistent.directory.glob(f"broker-*/data/old-*/{0:020}.log"))
+    assert (len(persistent.consume("old")), len(segments)) == (2, 4)
+    for segment in segments:
+        os.utime(segment, (0, time.time() - int(WEEK_MS) / 1000 - 1))
+    wait_deleted(persistent, "old")
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "key"), [("topic", "old", "retention.ms"), ("broker", "", "log.retention.ms")]
+)
+def test_a_retention_time_that_is_set_goes_by_timestamps(persistent, kind, name, key):
+    assert len(persistent.consume("old")) == 2
+    for each in [name] if name else "01":
+        set_config(persistent, kind, each, key, WEEK_MS)
+    wait_deleted(persistent, "old")
+
+
+def test_apply_retention_goes_by_timestamps(persistent):
+    assert len(persistent.consume("old")) == 2
+    persistent.apply_retention("old")
+    assert persistent.consume("old") == []
 
 
 def test_a_container_keeps_them():

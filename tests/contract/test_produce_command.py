@@ -232,7 +232,8 @@ def test_a_bad_option_is_refused_in_one_line(cluster, arguments):
 @pytest.mark.parametrize(
     ("stamp", "configs", "expected"),
     [
-        (lambda now: now // 1000, {}, ["looks like seconds", "past the retention"]),
+        (lambda now: now // 1000, {}, ["looks like seconds"]),
+        (lambda now: now // 1000, {"retention.ms": "604800000"}, ["looks like seconds", "past the retention"]),
         (lambda now: now // 1000, {"retention.ms": "-1"}, ["looks like seconds"]),
         (lambda now: now * 1000, {}, ["looks like microseconds"]),
         (lambda now: now * 1000_000, {}, ["looks like nanoseconds"]),

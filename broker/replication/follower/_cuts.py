@@ -109,7 +109,7 @@ class FollowerCuts:
         if 0 <= config.retention_bytes <= log.size:
             return True
         oldest = log.env.clock.wall_ms() - config.retention_ms
-        if config.retention_ms < 0 or oldest < 0:
+        if config.retention_ms < 0 or oldest < 0 or config.retains_from_arrival:  # only the leader knows the arrival
             return False
         # Retention goes by a segment's file where records have no timestamps, so finding no newer one proves nothing.
         leader, tp = self.truncation.leader, partition.topic_partition

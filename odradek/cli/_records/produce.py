@@ -33,7 +33,7 @@ from odradek.cli._records.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Se
 from odradek.cli._terminal.option_types import Milliseconds
 from odradek.cli._terminal.output import is_for_people, say, warn
 from odradek.cli._terminal.signals import Interrupts
-from odradek.client._configs import TOPIC_RESOURCE, describe_configs
+from odradek.client._configs import DEFAULT_CONFIG, TOPIC_RESOURCE, describe_configs
 from odradek.client.errors import CommandError
 from odradek.client.times import timestamp_ms
 from odradek.log.records.compression import codec_named
@@ -387,6 +387,7 @@ class _TimestampCheck:
         configs: dict[str, str] = {}
         with contextlib.suppress(OSError, ApiError):
             (result,) = describe_configs(self._client, TOPIC_RESOURCE, [self._topic], _KEYS, _TIMEOUT_MS)
-            configs = {each.name: each.value for each in result.configs if each.value is not None}
+            chosen = (it for it in result.configs if (it.name, it.config_source) != ("retention.ms", DEFAULT_CONFIG))
+            configs = {each.name: each.value for each in chosen if each.value is not None}
         retention, policy, kind = (configs.get(key, "") for key in _KEYS)
         return int(retention) if retention.isdecimal() and "delete" in policy and kind != "LogAppendTime" else None

@@ -15,7 +15,7 @@ from odradek.cli._admin.topics import DYNAMIC_TOPIC_CONFIG
 from odradek.cli._remote.copying import is_copy
 from odradek.cli._remote.sources import Source
 from odradek.cli._terminal.output import warn
-from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
+from odradek.client._configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client._refusals import check_code
 from odradek.client._topics import create_topic
 from odradek.client.errors import CommandError
@@ -80,7 +80,7 @@ class Target:
     def plan(
         self, source: Source, given: Mapping[str, str], replication_factor: int, exists: bool
     ) -> tuple[dict[str, str], dict[str, str]]:
-        """The configs to set in the end, which the cluster has validated, and all values that then apply."""
+        """The configs to set in the end, which the cluster has validated, and all that are then set anywhere."""
         present = self._configs() if exists else []
         own = {each.name: each.value for each in present if each.config_source == DYNAMIC_TOPIC_CONFIG}
         if own.get(_BATCH_LIMIT) == _NO_BATCHES:
@@ -99,7 +99,8 @@ class Target:
             (result,) = self.client.call_controller(CreateTopicsRequest(topics=[topic], validate_only=True)).topics
             check_code(result.error_code, result.error_message)
             present = result.configs or []
-        return configs, {**{each.name: each.value for each in present}, **configs}
+        chosen = {each.name: each.value for each in present if each.config_source != DEFAULT_CONFIG}
+        return configs, {**chosen, **configs}
 
     def create(self, partitions: int, replication_factor: int) -> None:
         create_topic(self.client, self.name, partitions, replication_factor, [(_BATCH_LIMIT, _NO_BATCHES)])
@@ -198,7 +199,10 @@ def while_closed(name: str) -> Iterator[None]:
 
 
 def check_retention(source: Source, effective: Mapping[str, str], given: Mapping[str, str], now_ms: int) -> None:
-    """Refuse a restore that retention would at once undo in part, unless the command sets that limit itself."""
+    """Refuse a restore that retention would at once undo in part, unless the command sets that limit itself.
+
+    `effective` lacks the defaults, which count from the restore.
+    """
     for each in source.partitions:
         segments = [segment for segment in each.manifest.segments if segment.size]
         if not segments:

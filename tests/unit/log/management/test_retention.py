@@ -58,6 +58,19 @@ def test_size(tmp_path: Path, limit: int, kept: int) -> None:
     assert log.log_end_offset == 10
 
 
+@pytest.mark.parametrize("dated_ms", [-5_000, 0, 300])
+def test_the_default_counts_from_the_later_of_timestamp_and_arrival(tmp_path: Path, dated_ms: int) -> None:
+    harness, log = filled(tmp_path, 0, retention_ms=1000, retains_from_arrival=True)
+    harness.tick(10_000)
+    append(log, b"x", timestamp=harness.clock.wall_ms() + dated_ms)
+    log.update_high_watermark(1)
+    log.active_segment.set_modified(harness.clock.wall_ms())
+    harness.tick(1000 + max(dated_ms, 0))
+    assert delete_old_segments(log) == 0
+    harness.tick(1)
+    assert delete_old_segments(log) == 1
+
+
 def test_time(tmp_path: Path) -> None:
     harness, log = filled(tmp_path, 10, retention_ms=1000)
     harness.tick(1000)

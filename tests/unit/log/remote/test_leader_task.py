@@ -358,6 +358,19 @@ def test_retention_by_time_needs_no_store_but_needs_the_manifest(replica):
     assert a.expire() == 2
 
 
+def test_the_default_retention_counts_from_the_last_write_and_then_from_the_upload(replica):
+    a = replica().lead(0).write(2)
+    a.configure(retention_ms=10, retains_from_arrival=True)
+    a.harness.tick(100)
+    a.log.segments[0].set_modified(a.harness.clock.wall_ms())
+    assert a.expire() == 0
+    a.harness.tick(5)
+    a.upload().harness.tick(10)
+    assert a.expire() == 0
+    a.harness.tick(1)
+    assert a.expire() == 2
+
+
 def test_uploads_do_not_wait_for_the_end_of_a_long_sweep(replica, monkeypatch):
     monkeypatch.setattr("odradek.log._remote.task.DELETIONS_PER_RUN", 2)
     a = replica().lead(0).write(*[1] * 7).upload().write(1)
