@@ -94,6 +94,8 @@ VARIABLES = {
     "ODRADEK_NO_EXTENSIONS": "With `1`, records are validated in Python instead of the C module.",
     "ODRADEK_NO_TEMPLATE": "With `1`, `Cluster` and the pytest fixtures start each server as a program.",
     "ODRADEK_ZOOKEEPER_LIBS": "The directory of the jars for `odradek zookeeper --java`. Default: pyspark's.",
+    "ODRADEK_ZOOKEEPER_PASSWORD": "The embedded ZooKeeper then serves only brokers with this "
+    "`odradek.zookeeper.password`.",
     "ODRADEK_JAR_DIR": "The directory for the Delta Lake, Iceberg and S3 jars that Spark jobs download.",
     "ODRADEK_MAVEN_REPOSITORY": "The URL of a mirror of Maven Central for those jars. It may contain a login.",
     "ODRADEK_SCHEMA_REGISTRY": "The registry for `schemas`, for `--decode`, and for the schemas of `produce`.",

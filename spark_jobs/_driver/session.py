@@ -35,6 +35,8 @@ _TASK_FAILURES = "org.apache.spark.scheduler.TaskSetManager"
 SHORT_LIVED = {"spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "spark.ui.enabled": "false"}
 # PySpark would tell the JVM the Python line of every operation on a column, in several calls each.
 _NO_CALL_SITES = {"spark.python.sql.dataFrameDebugging.enabled": "false"}
+# Hadoop ignores the process's umask, and would let every user of the machine read archives and tables.
+_UMASK, _NOT_FOR_OTHERS = "spark.hadoop.fs.permissions.umask-mode", "027"
 # It warns when a MERGE releases its source.
 _NEEDLESS_WARNINGS = "org.apache.spark.rdd.MapPartitionsRDD"
 
@@ -230,6 +232,8 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
                 launched[PYTHON] = python_with_folder(launched[PYTHON])
             # PySpark tells its workers' Python from the environment alone, when the context is made.
             os.environ["PYSPARK_PYTHON"] = launched[PYTHON]
+        if is_own and _UMASK not in settings and chosen_master(master, settings).startswith("local"):
+            launched[_UMASK] = _NOT_FOR_OTHERS
         launched |= _keep_on_loopback(master, settings, is_own=is_own)
         progress = {"spark.ui.showConsoleProgress": str(sys.stderr.isatty()).lower()}
         for key, value in {**progress, **_NO_CALL_SITES, **launched, **said}.items():

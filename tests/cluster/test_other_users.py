@@ -7,10 +7,13 @@ import signal
 import stat
 import subprocess
 import sys
+from base64 import b64encode
+from http.client import HTTPConnection
 
 import pytest
 from kazoo.exceptions import KazooException
 
+from odradek.dev.processes import free_ports
 from odradek.log.files.properties_text import parse_properties
 from tests.support.cluster import ROOT
 from tests.support.dev_command import Command
@@ -73,6 +76,29 @@ def test_new_files_give_others_no_access(tmp_path, mask, of_segments):
     assert open_to_others(data) == []
     assert {mode(each) for each in data.glob("broker-0/data/orders-0/*.log")} == {of_segments}
     assert mode(data) == 0o755
+
+
+def test_a_broker_with_a_password_file_asks_other_addresses_for_it(tmp_path):
+    """The connection comes from this machine's address in the network, to a server on loopback."""
+    own = next((each for each in subprocess.getoutput("hostname -I").split() if "." in each), None)
+    if own is None:
+        pytest.skip("this machine has only loopback addresses")
+    (tmp_path / "password").write_text("secret\n")
+    (port,) = free_ports(1)
+    settings = f"odradek.http.port={port}", f"odradek.http.password.file={tmp_path / 'password'}"
+
+    def get(path, source, **headers):
+        with contextlib.closing(HTTPConnection("127.0.0.1", port, 30, (source, 0))) as connection:
+            connection.request("GET", path, headers=headers)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+
+    with running(tmp_path, *DEV, "--topic=orders", *(f"--override={each}" for each in settings)) as dev:
+        dev.wait_ready()
+        assert 'topic="orders"' in get("/metrics", "127.0.0.1")[1]
+        assert 'topic="orders"' in get("/metrics", own, authorization=f"Basic {b64encode(b'any:secret').decode()}")[1]
+        assert get("/metrics", own)[0] == 401
+        assert json.loads(get("/health/ready", own)[1]) == {"status": "ready"}
 
 
 def test_the_programs_for_spark_stay_readable(tmp_path):

@@ -15,7 +15,7 @@ from tests.support.polling import eventually
 
 HEALTH = "odradek cluster health --wait-ms 120000 --skew-warning 100"
 WITH_ZOOKEEPER = "--zookeeper-config /etc/odradek/$ID.properties"
-_SOURCES = {"Applications": HUB, "Prometheus": next(iter(NAMES))}
+_SOURCES = {"Applications": HUB, "Operators": HUB, "Prometheus": next(iter(NAMES))}
 
 
 class InstalledCluster:

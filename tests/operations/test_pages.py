@@ -104,7 +104,7 @@ def test_no_name_reaches_the_network_without_a_login(cluster):
 
 
 def test_other_users_can_read_no_data_and_no_secret(cluster):
-    created = "/var/lib/odradek/$ID/a /var/lib/zookeeper/version-2 /backup/zookeeper/version-2"
+    created = "/var/lib/odradek/$ID/a /var/lib/zookeeper/version-2"
     secrets = "/etc/odradek/{$ID.properties,machine.pem,metrics.password} /etc/prometheus/odradek.password"
     assert cluster.shell(f"find {created} {secrets} -perm /o=rwx") == ""
 

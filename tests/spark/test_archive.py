@@ -148,6 +148,17 @@ def test_a_crash_in_the_compaction(
     assert archived(spark, tmp_path) == EVERYTHING
 
 
+def test_other_users_cannot_read_an_archive(cluster: Cluster, tmp_path: Path) -> None:
+    topic, path = make_topic(cluster), tmp_path / "archive"
+    fill(cluster, topic, 3)
+    command = [sys.executable, "-m", "odradek", "spark", "archive", str(path), "--topics", topic]
+    environment = {**os.environ, **python_environment()}
+    environment.pop("PYSPARK_GATEWAY_PORT", None)
+    subprocess.run([*command, "-b", cluster.bootstrap], cwd=ROOT, env=environment, umask=0o022, check=True)
+    assert {each.stat().st_mode & 0o777 for each in path.rglob("*.parquet")} == {0o640}
+    assert [each for each in (path, *path.rglob("*")) if each.stat().st_mode & 0o007] == []
+
+
 @pytest.mark.timeout(600)  # starts Spark twice
 def test_a_killed_job_neither_loses_nor_repeats(spark: Any, cluster: Cluster, tmp_path: Path) -> None:
     topic = make_topic(cluster)
