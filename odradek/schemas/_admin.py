@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
 from odradek.network.json_text import parse_json
+from odradek.schemas._identity import MAX_REGISTRY_ID, Guid
 from odradek.schemas._subjects import context_of, qualified
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry import AVRO, HttpRegistry, Schema
@@ -100,6 +101,19 @@ class RegistryAdmin(HttpRegistry):
     def content(self, schema_id: int) -> Json:
         context: dict[str, Any] = {"subject": self.subject} if self.subject else {}
         return self._content_in(self._call("GET", f"schemas/ids/{schema_id}", dict, **context))
+
+    def holders(self, schema_id: int) -> list[tuple[str, int]]:
+        """The subjects and versions, also soft-deleted ones, that have an id or a GUID in the client's context."""
+        own = context_of(self.subject or "")
+        if isinstance(schema_id, Guid):
+            found = self._list(f"schemas/guids/{schema_id!r}/ids", dict)
+            ids = [each for each in found if self._field(each, "context", str) == (own.strip(":") or ".")]
+            return [holder for each in ids for holder in self.holders(self._field(each, "id", int))]
+        if schema_id > MAX_REGISTRY_ID:
+            return []
+        context = {"subject": own} if own else {}
+        found = self._list(f"schemas/ids/{schema_id}/versions", dict, deleted=True, **context)
+        return [(self._field(each, "subject", str), self._field(each, "version", int)) for each in found]
 
     def look_up(self, subject: str, content: Json, *, deleted: bool = False, normalize: bool = False) -> Version | None:
         """The version of the subject that has this schema."""

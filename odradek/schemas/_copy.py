@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import contextlib
 import graphlib
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, field, replace
 
 from odradek.schemas._admin import UNSUPPORTED_CONFIGS, Json, RefusedError, RegistryAdmin, Version
 from odradek.schemas._subjects import context_of, qualified
@@ -75,7 +75,24 @@ class CopyPlan:
 
 def plan_copy(source: RegistryAdmin, target: RegistryAdmin, report: Report) -> CopyPlan:
     """Only reads. Raises RegistryError, also if the target uses an id or a version for another schema."""
-    wanted, held = _Inventory.read(source, report), _Inventory.read(target)
+    wanted = _Inventory.read(source, report)
+    plan = _plan_versions(wanted, _Inventory.read(target), target, report)
+    deleting = {each.subject for each in plan.deletions}  # deleting the last version also deletes the subject's config
+    configs = {}
+    for scope in ("", *source.contexts(), *sorted({subject for subject, _ in wanted.versions})):
+        config = {name: each for name, each in source.config(scope).items() if name not in UNSUPPORTED_CONFIGS}
+        if config and (scope in deleting or not config.items() <= target.config(scope).items()):
+            configs[scope] = config
+    return replace(plan, configs=configs)
+
+
+def plan_import(versions: list[Version], deleted: Collection[_Key], target: RegistryAdmin, report: Report) -> CopyPlan:
+    """Like `plan_copy`, for some versions. Those that the target has, and its configs, stay as they are."""
+    held, by_key = _Inventory.read(target), {_key(each): each for each in versions}
+    return _plan_versions(_Inventory(by_key, set(deleted) - held.versions.keys()), held, target, report)
+
+
+def _plan_versions(wanted: _Inventory, held: _Inventory, target: RegistryAdmin, report: Report) -> CopyPlan:
     ordered = _in_order(wanted.versions)
     if conflicts := list(dict.fromkeys(_conflicts(ordered, held, target, report))):
         more = f"; and {len(conflicts) - _SHOWN_CONFLICTS} more" if len(conflicts) > _SHOWN_CONFLICTS else ""
@@ -92,13 +109,7 @@ def plan_copy(source: RegistryAdmin, target: RegistryAdmin, report: Report) -> C
             modes[subject] = "" if own == _IMPORT else own
     to_delete = wanted.deleted - held.deleted
     deletions = [each for each in reversed(ordered) if _key(each) in to_delete]
-    deleting = {each.subject for each in deletions}  # deleting the last version also deletes the subject's config
-    configs = {}
-    for scope in ("", *source.contexts(), *subjects):
-        config = {name: each for name, each in source.config(scope).items() if name not in UNSUPPORTED_CONFIGS}
-        if config and (scope in deleting or not config.items() <= target.config(scope).items()):
-            configs[scope] = config
-    return CopyPlan(imports, modes, deletions, configs, len(ordered) - len(imports))
+    return CopyPlan(imports, modes, deletions, {}, len(ordered) - len(imports))
 
 
 def carry_out(plan: CopyPlan, target: RegistryAdmin, report: Report, on_import: Callable[[Version], None]) -> CopyPlan:
@@ -146,14 +157,21 @@ def _key(version: Version) -> _Key:
     return version.subject, version.version
 
 
+def references_of(version: Version) -> list[_Key]:
+    """The subjects and versions that a version refers to directly."""
+    # ":.:" names the default context, whose subjects are listed without it.
+    return [
+        (qualified(each["subject"], version.subject).removeprefix(":.:"), each["version"])
+        for each in version.content.get("references", ())
+    ]
+
+
 def _in_order(versions: dict[_Key, Version]) -> list[Version]:
     sorter: graphlib.TopologicalSorter[_Key] = graphlib.TopologicalSorter()
     previous: dict[str, _Key] = {}
     for key in sorted(versions):
-        subject, references = key[0], versions[key].content.get("references", ())
-        # ":.:" names the default context, whose subjects are listed without it.
-        needed = [(qualified(each["subject"], subject).removeprefix(":.:"), each["version"]) for each in references]
-        sorter.add(key, *needed, *filter(None, [previous.get(subject)]))
+        subject = key[0]
+        sorter.add(key, *references_of(versions[key]), *filter(None, [previous.get(subject)]))
         previous[subject] = key
     try:
         return [versions[key] for key in sorter.static_order() if key in versions]
