@@ -11,6 +11,8 @@ from typing import Any
 
 import click
 
+from odradek.network.client.connection import ConnectionFailed
+from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Files, is_connect, say
 from odradek.spark_jobs._pyspark.jvm_log import mute
@@ -27,6 +29,7 @@ DEFAULTS = {"startingOffsets": "earliest", "includeHeaders": "true"}
 # Longer than the brokers' default transaction.max.timeout.ms.
 OPEN_TRANSACTION_WAIT_MS = 16 * 60_000
 _POLL_MS = 500
+_MEANWHILE_SECONDS = 10
 _TOTALS, _ERROR = "odradek-totals.json", "odradek-error.txt"
 _STREAMING_LOGGER = "org.apache.spark.sql.execution.streaming"
 
@@ -74,9 +77,17 @@ def say_counts(batch_id: int, counts: Mapping[str, int]) -> None:
 
 
 def run_batches(
-    spark: Any, checkpoint: Checkpoint, source_options: Mapping[str, str], every: str | None, write: Write
+    spark: Any,
+    checkpoint: Checkpoint,
+    source_options: Mapping[str, str],
+    every: str | None,
+    write: Write,
+    meanwhile: Callable[[], None],
 ) -> Counter[str]:
-    """Pass each micro-batch to ``write`` until caught up, or forever with ``every``. Returns the summed counts."""
+    """Pass each micro-batch to ``write`` until caught up, or forever with ``every``. Returns the summed counts.
+
+    ``meanwhile`` is called every few seconds, in this process.
+    """
     from odradek.spark_jobs.compat import HAS_ADMISSION_CONTROL
 
     options = with_defaults(source_options)
@@ -84,9 +95,9 @@ def run_batches(
     await_open_transactions(read, checkpoint.offsets())
     # Before Spark 4.2, availableNow runs a single batch, which may be the replay of an interrupted one.
     is_twice = not HAS_ADMISSION_CONTROL and checkpoint.planned() != checkpoint.committed()
-    totals = _run_query(spark, checkpoint, options, every, write)
+    totals = _run_query(spark, checkpoint, options, every, write, meanwhile)
     if is_twice:
-        totals.update(_run_query(spark, checkpoint, options, every, write))
+        totals.update(_run_query(spark, checkpoint, options, every, write, meanwhile))
     # Nor does it tell the source that this batch has succeeded.
     if not HAS_ADMISSION_CONTROL and (reached := checkpoint.reached()) is not None:
         with ClusterMetadata(read) as metadata:
@@ -96,7 +107,12 @@ def run_batches(
 
 
 def _run_query(
-    spark: Any, checkpoint: Checkpoint, options: Mapping[str, str], every: str | None, write: Write
+    spark: Any,
+    checkpoint: Checkpoint,
+    options: Mapping[str, str],
+    every: str | None,
+    write: Write,
+    meanwhile: Callable[[], None],
 ) -> Counter[str]:
     counting = _Counting(write, checkpoint.location)
     report, failure = f"{checkpoint.name}/{_TOTALS}", f"{checkpoint.name}/{_ERROR}"
@@ -106,11 +122,13 @@ def _run_query(
     writer = stream.writeStream.foreachBatch(counting).option("checkpointLocation", checkpoint.location)
     query = (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
     try:
-        query.awaitTermination()
+        while not query.awaitTermination(_MEANWHILE_SECONDS):
+            meanwhile()
     except KeyboardInterrupt:
         query.stop()  # on a Spark Connect server it would outlive this process
         raise
     except Exception:
+        query.stop()  # it still runs if `meanwhile` has failed
         if counting.error is not None:
             raise counting.error from None
         if is_connect(spark) and checkpoint.files.exists(failure):
@@ -160,7 +178,7 @@ def reported_errors() -> Iterator[None]:
     """Report invalid options and failed queries as errors of the command, without the JVM's stack trace."""
     try:
         yield
-    except (OptionError, DataLossError) as error:
+    except (OptionError, DataLossError, ApiError, ConnectionFailed) as error:
         raise click.ClickException(str(error)) from None
     except SubscriptionError as error:
         raise _unreadable(str(error)) from None
@@ -169,6 +187,8 @@ def reported_errors() -> Iterator[None]:
             raise
         if missing := re.search(rf"\b{SubscriptionError.__name__}: (.+)", str(error)):  # raised in a worker of Spark
             raise _unreadable(missing[1]) from None
+        if refused := re.search(r"\bProduceError: (.+)", str(error)):
+            raise click.ClickException(f"cannot write the records: {refused[1]}") from None
         lines = str(error).partition("JVM stacktrace:")[0].splitlines()
         raise click.ClickException("\n".join(each for each in lines if not each.startswith("\tat ")).strip()) from None
 

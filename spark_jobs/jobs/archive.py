@@ -2,7 +2,8 @@
 
 A micro-batch is written to a staging folder, then a manifest that lists its files is put down in one rename, then the
 files move to their places. The manifest is the commit: a batch that has one is never written again, and moves that a
-crash left undone are done at the next start. The checkpoint lies in the archive, so both go together.
+crash left undone are done at the next start.
+`odradek.spark_jobs.backup` has what is kept beside the records.
 """
 
 from __future__ import annotations
@@ -10,24 +11,30 @@ from __future__ import annotations
 import functools
 import json
 import re
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import click
 
-from odradek.spark_jobs._driver.batches import reported_errors, run_batches
+from odradek.schemas._admin import RegistryAdmin
+from odradek.spark_jobs._driver.batches import reported_errors, run_batches, with_defaults
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
+from odradek.spark_jobs._settings.options import ReadOptions
+from odradek.spark_jobs.backup.keeper import Keeper, complete_schemas, keep_schemas
+from odradek.spark_jobs.backup.progress import CHECKPOINT as CHECKPOINT
+from odradek.spark_jobs.backup.progress import STATE as STATE
+from odradek.spark_jobs.backup.progress import note_position, resume
+from odradek.spark_jobs.jobs._registry_options import registry_options
 from odradek.spark_jobs.jobs.archive_origins import correct_path, file_name, misplaced_topics
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.tables.delta import COLUMNS, LOG, DeltaArchive
 from odradek.spark_jobs.tables.jars import with_jars
 
-STATE = "_odradek"
 STAGING = f"{STATE}/staging"
 MANIFESTS = f"{STATE}/manifests"
 DONE = f"{STATE}/done"
-CHECKPOINT = f"{STATE}/checkpoint"
 TABLE_STATE = "_odradek_table"
 PARTITIONS = ("topic", "date", "hour")
 PARQUET, DELTA = "parquet", "delta"
@@ -39,8 +46,10 @@ _NULL_PARTITION = "__HIVE_DEFAULT_PARTITION__"
 class Archive:
     """The files of one archive. Every change is a manifest, applied completely or not at all."""
 
-    def __init__(self, spark: Any, path: str) -> None:
+    def __init__(self, spark: Any, path: str, query: str = "") -> None:
+        """``query`` is the id of the query that writes, within which alone a batch's number is unique."""
         self._spark = spark
+        self._query = query
         self.files = Files(spark, path.rstrip("/"))
         self._path = self.files.uri
 
@@ -74,15 +83,18 @@ class Archive:
         """Whether no record has been archived yet."""
         return not any(name.startswith("topic=") for name in self.files.children(""))
 
-    def write_batch(self, frame: Any, batch_id: int) -> int:
-        """Add a micro-batch, unless it is there already. Returns the number of files."""
-        name = f"batch-{batch_id:012d}"
+    def write_batch(self, frame: Any, batch_id: int, inspect: Callable[[Any], None] | None = None) -> int:
+        """Add a micro-batch, unless it is there already. Returns the number of files.
+
+        ``inspect`` is given the records before they are committed, from the staged files, which spares the brokers.
+        """
+        name = f"batch-{batch_id:012d}-{self._query}"
         if self._is_committed(name):
             return 0
         stamped = frame.selectExpr(
             "*", "date_format(timestamp, 'yyyy-MM-dd') as date", "date_format(timestamp, 'HH') as hour"
         )
-        return self._commit(name, stamped.repartition(*PARTITIONS), [])
+        return self._commit(name, stamped.repartition(*PARTITIONS), [], inspect=inspect)
 
     def compact(self, small_bytes: int = SMALL_BYTES) -> int:
         """Join the small files of every folder that has several. Returns how many files went."""
@@ -131,7 +143,14 @@ class Archive:
     def _is_committed(self, name: str) -> bool:
         return self.files.exists(f"{MANIFESTS}/{name}.json") or self.files.exists(f"{DONE}/{name}.json")
 
-    def _commit(self, name: str, frame: Any, replaces: list[str], into: str | None = None) -> int:
+    def _commit(
+        self,
+        name: str,
+        frame: Any,
+        replaces: list[str],
+        into: str | None = None,
+        inspect: Callable[[Any], None] | None = None,
+    ) -> int:
         """``into`` is the directory of all rows; by default the partition columns decide."""
         staged = f"{STAGING}/{name}"
         writer = frame.write.mode("overwrite")
@@ -144,6 +163,9 @@ class Archive:
             raise click.ClickException(
                 f"cannot find the files that Spark wrote to {self._path}; specify the path as a full URL"
             )
+        if moves and inspect is not None:
+            records = self._spark.read.schema(COLUMNS).parquet(_literal(f"{self._path}/{staged}"))
+            inspect(records.fillna({"topic": _NULL_PARTITION}))
         manifest = f"{MANIFESTS}/{name}.json"
         self.files.write(manifest, json.dumps({"move": moves, "delete": replaces, "in_place": into is not None}))
         self._apply(manifest)
@@ -200,22 +222,52 @@ def run(
     every: str | None,
     compact: bool,
     kind: str | None = None,
+    registry: RegistryAdmin | None = None,
 ) -> dict[str, Any]:
     """Archive what is there, or with ``every`` (a Spark interval) go on for ever. Returns what was done."""
     archive = open_archive(spark, path, kind)
     recovered = archive.recover()
     if recovered:
         say(f"completed {recovered} interrupted changes to the archive")
-    write = functools.partial(_write_batch, archive.files.uri, DELTA if isinstance(archive, DeltaArchive) else PARQUET)
-    totals = run_batches(spark, Checkpoint(archive.files, CHECKPOINT), source_options, every, write)
+    options, rows = ReadOptions.parse(with_defaults(source_options), streaming=True), _whole(archive.read())
+    is_delta = isinstance(archive, DeltaArchive)
+    resume(
+        spark,
+        archive.files,
+        rows,
+        options,
+        is_rolled_back=isinstance(archive, DeltaArchive) and archive.is_rolled_back(),
+    )
+    if not archive.is_empty():
+        complete_schemas(archive.files, rows, registry)
+    keep_up = Keeper(archive.files, options)
+    keep_up()
+    write = functools.partial(_write_batch, archive.files.uri, is_delta, registry)
+    totals = run_batches(spark, Checkpoint(archive.files, CHECKPOINT), source_options, every, write, keep_up)
+    keep_up()
     compacted = archive.compact() if compact else 0
-    return {"batches": totals["batches"], "files": totals["files"], "files_compacted": compacted}
+    result = {"batches": totals["batches"], "files": totals["files"], "files_compacted": compacted}
+    return result | ({"lacks": keep_up.lacks} if keep_up.lacks else {})
 
 
-def _write_batch(path: str, kind: str, frame: Any, batch_id: int) -> dict[str, int]:
+def _write_batch(path: str, is_delta: bool, registry: RegistryAdmin | None, frame: Any, batch: int) -> dict[str, int]:
     spark = frame.sparkSession
-    archive = DeltaArchive(spark, path, CHECKPOINT, PARTITIONS) if kind == DELTA else Archive(spark, path)
-    return {"files": archive.write_batch(frame, batch_id)}
+    files = Files(spark, path)
+    checkpoint = Checkpoint(files, CHECKPOINT)
+    archive = (
+        DeltaArchive(spark, path, CHECKPOINT, PARTITIONS) if is_delta else Archive(spark, path, checkpoint.query_id())
+    )
+    written = archive.write_batch(frame, batch, lambda records: keep_schemas(files, _whole(records), registry))
+    note_position(files, checkpoint.position(batch))
+    return {"files": written}
+
+
+def _whole(records: Any) -> Any:
+    """With nulls for the columns that the source's options have left out."""
+    from pyspark.sql import functions as f
+
+    kinds = {"key": "binary", "value": "binary", "headers": "array<struct<key:string,value:binary>>"}
+    return records.withColumns({name: f.lit(None).cast(kinds[name]) for name in kinds.keys() - set(records.columns)})
 
 
 def summary(spark: Any, path: str) -> list[dict[str, Any]]:
@@ -242,6 +294,8 @@ def summary(spark: Any, path: str) -> list[dict[str, Any]]:
 @click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '1 minute'.")
 @click.option("--compact/--no-compact", default=True, help="Compact small files at the end of the run.")
 @kafka_options
+@registry_options
+@click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
 @spark_options
 def main(
     path: str,
@@ -250,13 +304,14 @@ def main(
     every: str | None,
     compact: bool,
     kafka: dict[str, str],
+    registry: RegistryAdmin | None,
     launch: Launch,
 ) -> None:
-    """Archive topics to Parquet or Delta Lake under PATH. Run it again to continue."""
+    """Archive topics under PATH, with their settings, groups' positions and schemas. Run it again to continue."""
     source = {**chosen, **kafka}
     with reported_errors():
         spark = open_for_topics(with_settings(launch, path, kind), "archive", source, endless=every is not None)
-        result = run(spark, path, source, every, compact, kind)
+        result = run(spark, path, source, every, compact, kind, registry)
         launch.show({**result, "partitions": summary(spark, path)})
 
 

@@ -1,7 +1,8 @@
 """Archived records back to topics: keys, values, headers and timestamps as they were, in the order of their offsets.
 
 At least once, as all writes: a task that is repeated repeats its records. So what was written is read back and compared
-by number and checksum, unless that is switched off.
+by number and checksum, unless that is switched off. The archived schemas come before the records, and the settings and
+the groups' positions after them.
 """
 
 from __future__ import annotations
@@ -13,23 +14,31 @@ from typing import Any
 
 import click
 
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.schemas._admin import RegistryAdmin
 from odradek.spark_jobs._driver.batches import reported_errors
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Launch, kafka_options, say, spark_options
-from odradek.spark_jobs._settings.connection import connection_options
-from odradek.spark_jobs._settings.options import LATEST, Partition, ReadOptions
+from odradek.spark_jobs._settings.connection import connection_options, open_cluster
+from odradek.spark_jobs._settings.options import Partition, ReadOptions
+from odradek.spark_jobs.backup import target as steps
+from odradek.spark_jobs.backup.catalog import Catalog, read_catalog
+from odradek.spark_jobs.backup.schemas import Schemas
+from odradek.spark_jobs.backup.settings import Extent
 from odradek.spark_jobs.cluster import ClusterMetadata
+from odradek.spark_jobs.jobs._registry_options import registry_options
+from odradek.spark_jobs.jobs._restored_topics import TargetTopics
 from odradek.spark_jobs.jobs.archive import CHECKPOINT, STATE, format_option, open_archive, with_settings
 from odradek.spark_jobs.jobs.archive_origins import MIXED
 from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
-from odradek.spark_jobs.jobs.target_topics import ensure_topics
-from odradek.timer.plurals import counted
 
 # Where the number and the checksum of a group of records stand: by target topic, and partition where it is kept.
 Place = tuple[str, int]
 ANY_PARTITION = -1
-# Restored records keep their timestamps, so the default retention would delete old ones within minutes.
-NEW_TOPIC_CONFIGS = {"retention.ms": "-1", "message.timestamp.type": "CreateTime"}
+# The open transaction of another producer must not hide what was written.
+_UNCOMMITTED = {"kafka.isolation.level": "read_uncommitted"}
+# The most that a batch adds to its only record, and that a header adds to its key and value.
+_BATCH_BYTES, _HEADER_BYTES = 100, 10
 
 
 def run(
@@ -42,34 +51,69 @@ def run(
     where: str | None = None,
     keep_partitions: bool = True,
     verify: bool = True,
+    registry: RegistryAdmin | None = None,
+    with_schemas: bool = True,
+    records_only: bool = False,
 ) -> dict[str, Any]:
     """Write archived records that match to their topics, or all to ``target``.
 
-    Returns the number of records, and with ``verify`` a row for each place where what was written is not what was
-    archived.
+    Returns the number of records, with ``verify`` a row for each place where what was written is not what was
+    archived, and the settings and positions that could not be restored.
     """
     if target is None:
         target = next((value for name, value in sink_options.items() if name.lower() == "topic"), None)
     archive = open_archive(spark, path)
     if archive.is_empty() and not archive.files.exists(STATE):
         raise click.ClickException(f"there is no archive at {path}")
-    frame = archive.read()
-    partitions = _partition_counts(frame, Checkpoint(archive.files, CHECKPOINT))
+    frame, catalog = archive.read(), {} if records_only else read_catalog(archive.files)
+    counts = {row[0]: row[1] + 1 for row in frame.groupBy("topic").max("partition").collect()}
+    partitions = _partition_counts(counts, Checkpoint(archive.files, CHECKPOINT), catalog)
+    selected = list(partitions) if topics is None else _select_topics(topics, partitions)
     if topics is not None:
-        frame = frame.where(frame.topic.isin(_select_topics(topics, partitions)))
+        frame = frame.where(frame.topic.isin(selected))
     if where is not None:
         frame = frame.where(where)
-    by_source = _sums(_placed(frame, None, keep_partitions))
-    sources = {topic for topic, _ in by_source}
+    by_source, extents = _measure(frame, keep_partitions)
+    # A topic without records is restored too, unless only records are asked for.
+    sources = set(extents) if where or (target and len(selected) > 1) else set(selected)
     _check_mixed(partitions, sources, target)
-    if not by_source:
-        reason = f"no archived record matches --where {where}" if where and partitions else "no record is selected"
-        say(f"warning: nothing was restored: {reason if partitions else 'the archive is empty'}")
+    reason = f"no archived record matches --where {where}" if where else "no record is selected"
+    nothing = f"warning: nothing was restored: {reason if counts else 'the archive is empty'}"
+    if not sources:
+        say(nothing)
         return {"records": 0}
-    wanted = _by_target(by_source, target)
-    server = connection_options(sink_options)
-    _prepare_topics(server, wanted, {name: partitions[name] for name in sources}, target)
-    names = sorted({topic for topic, _ in wanted})
+    wanted, server = _by_target(by_source, target), connection_options(sink_options)
+    schemas = Schemas.read(archive.files) if with_schemas and not records_only else None
+    with open_cluster(server) as client:
+        plan = TargetTopics(client, sink_options, {name: partitions[name] for name in sources}, extents, target)
+        plan.check(wanted)
+        if schemas is not None:
+            homes = {name for name, each in catalog.items() if each.cluster_id == plan.cluster_id}
+            steps.bring_schemas(schemas, sources, registry, homes)
+        created = plan.create()
+        if not wanted and not created:
+            say(nothing)
+        result = _write(frame, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}
+        # The settings and positions of one topic do not fit the merged records of several.
+        names = {name: target or name for name in sorted(sources & catalog.keys()) if (target or name) in created}
+        if names and not result.get("mismatches") and (target is None or len(sources) == 1):
+            refused = []
+            for name, new in names.items():
+                refused += steps.bring_settings(client, new, catalog[name].settings, extents.get(name))
+            refused += _move_groups(client, server, frame, catalog, names, wanted if keep_partitions else None)
+            result |= {"not_restored": refused} if refused else {}
+    return result
+
+
+def _write(
+    frame: Any,
+    sink_options: Mapping[str, str],
+    wanted: Mapping[Place, tuple[int, int]],
+    target: str | None,
+    keep_partitions: bool,
+    verify: bool,
+) -> dict[str, Any]:
+    server, names = connection_options(sink_options), sorted({topic for topic, _ in wanted})
     before = _ends(server, names) if verify else {}
     columns = ["key", "value", "headers", "timestamp", "topic", "partition"]
     ordered = frame.repartition("topic", "partition").sortWithinPartitions("topic", "partition", "offset")
@@ -79,15 +123,40 @@ def run(
         options["topic"] = target
     chosen.write.format("odradek").mode("append").options(**options).save()
     result: dict[str, Any] = {"records": sum(count for count, _ in wanted.values())}
-    if verify and names:
-        written = _written(spark, server, before, _ends(server, names))
-        result["mismatches"] = differences(wanted, _sums(_placed(written, None, keep_partitions)))
+    if verify:
+        written = _written(frame.sparkSession, server, before, _ends(server, names))
+        result["mismatches"] = differences(wanted, _measure(written, keep_partitions)[0])
     return result
 
 
-def _partition_counts(frame: Any, checkpoint: Checkpoint) -> dict[str, int]:
-    """The number of partitions of each archived topic. The checkpoint also knows those that had no records."""
-    counts = {row[0]: row[1] + 1 for row in frame.groupBy("topic").max("partition").collect()}
+def _move_groups(
+    client: ClusterClient,
+    server: Mapping[str, str],
+    frame: Any,
+    catalog: Catalog,
+    names: Mapping[str, str],
+    wanted: Mapping[Place, tuple[int, int]] | None,
+) -> list[str]:
+    """Returns what could not be moved. ``wanted`` is None if the records have left their partitions."""
+    names = {name: new for name, new in names.items() if catalog[name].commits}
+    if wanted is None:
+        for new in names.values():
+            say(f"warning: no group was moved on topic {new}, because --by-key changes the order of the records")
+        return []
+    ends = _ends(server, list(names.values()))
+    disturbed = {topic for (topic, number), end in ends.items() if end != wanted.get((topic, number), (0, 0))[0]}
+    exact = {name: new for name, new in names.items() if new not in disturbed}
+    refused = [
+        f"the groups of topic {topic}: it has other records than the restored ones" for topic in sorted(disturbed)
+    ]
+    return refused + steps.bring_groups(client, steps.new_positions(frame, catalog, exact))
+
+
+def _partition_counts(of_records: Mapping[str, int], checkpoint: Checkpoint, catalog: Catalog) -> dict[str, int]:
+    """The number of partitions of each archived topic, including those that had no records."""
+    counts = dict(of_records)
+    for topic, each in catalog.items():
+        counts[topic] = max(counts.get(topic, 0), each.partitions)
     for topic, partition in checkpoint.offsets():
         if topic in counts:
             counts[topic] = max(counts[topic], partition + 1)
@@ -132,20 +201,6 @@ def _by_target(by_source: Mapping[Place, tuple[int, int]], target: str | None) -
     return found
 
 
-def _prepare_topics(
-    server: Mapping[str, str], places: Collection[Place], partitions: Mapping[str, int], target: str | None
-) -> None:
-    """Create the missing topics. Raises click.ClickException if an existing one has too few partitions."""
-    wanted = partitions if target is None else {target: max(partitions.values())}
-    existing = ensure_topics(server, wanted, NEW_TOPIC_CONFIGS)
-    for topic, partition in sorted(places):
-        if partition >= existing.get(topic, wanted[topic]):
-            raise click.ClickException(
-                f"topic {topic} has {counted(existing[topic], 'partition')} and the archive has {wanted[topic]}; "
-                "add partitions, or use --by-key"
-            )
-
-
 def differences(
     wanted: Mapping[Place, tuple[int, int]], found: Mapping[Place, tuple[int, int]]
 ) -> list[dict[str, Any]]:
@@ -161,17 +216,8 @@ def differences(
     return rows
 
 
-def _placed(frame: Any, target: str | None, keep_partitions: bool) -> Any:
-    """The frame with the columns ``to_topic`` and ``to_partition`` by which it is summed up."""
-    from pyspark.sql import functions as f
-
-    topic = f.col("topic") if target is None else f.lit(target)
-    partition = f.col("partition") if keep_partitions else f.lit(ANY_PARTITION)
-    return frame.withColumn("to_topic", topic).withColumn("to_partition", partition)
-
-
-def _sums(frame: Any) -> dict[Place, tuple[int, int]]:
-    """Number and checksum of the records of each place, whatever their order."""
+def _measure(frame: Any, keep_partitions: bool) -> tuple[dict[Place, tuple[int, int]], dict[str, Extent]]:
+    """Number and checksum of the records of each place, whatever their order, and the extent of each topic."""
     from pyspark.sql import functions as f
 
     # Spark's hash passes over nulls, so what is null is hashed too.
@@ -180,10 +226,23 @@ def _sums(frame: Any) -> dict[Place, tuple[int, int]]:
 
     headers = f.transform("headers", lambda each: f.struct(*parts(each["key"]), *parts(each["value"])))
     hashed = f.xxhash64(*parts(f.col("key")), *parts(f.col("value")), headers, f.unix_millis("timestamp"))
-    rows = frame.groupBy("to_topic", "to_partition").agg(
-        f.count("*").alias("records"), f.sum(hashed.cast("decimal(20,0)")).alias("checksum")
+    lengths = "coalesce(octet_length({0}key), 0) + coalesce(octet_length({0}value), 0)"
+    of_headers = f"aggregate(headers, 0L, (sum, each) -> sum + {lengths.format('each.')} + {_HEADER_BYTES})"
+    size = f.expr(f"{lengths.format('')} + coalesce({of_headers}, 0) + {_BATCH_BYTES}")
+    partition = f.col("partition") if keep_partitions else f.lit(ANY_PARTITION)
+    rows = frame.groupBy("topic", partition.alias("place")).agg(
+        f.count("*").alias("records"),
+        f.sum(hashed.cast("decimal(20,0)")).alias("checksum"),
+        f.min(f.coalesce(f.unix_millis("timestamp"), f.lit(sys.maxsize))).alias("oldest"),
+        f.max(size).alias("largest"),
+        f.sum(size).alias("bytes"),
     )
-    return {(row["to_topic"], row["to_partition"]): (row["records"], int(row["checksum"])) for row in rows.collect()}
+    sums: dict[Place, tuple[int, int]] = {}
+    extents: dict[str, list[Extent]] = {}
+    for row in rows.collect():
+        sums[row.topic, row.place] = (row.records, int(row.checksum))
+        extents.setdefault(row.topic, []).append(Extent(row.oldest, row.largest, row.bytes))
+    return sums, {topic: Extent.covering(each) for topic, each in extents.items()}
 
 
 def _ends(server: Mapping[str, str], topics: list[str]) -> dict[Partition, int]:
@@ -193,7 +252,7 @@ def _ends(server: Mapping[str, str], topics: list[str]) -> dict[Partition, int]:
     options = ReadOptions.parse({**server, "subscribe": ",".join(topics)}, streaming=False)
     with ClusterMetadata(options) as cluster:
         found = cluster.partitions(options, tolerate_missing=True)
-        return cluster.offsets(dict.fromkeys(found, LATEST))
+        return cluster.log_ends(found)
 
 
 def _written(
@@ -206,7 +265,7 @@ def _written(
         starts.setdefault(topic, {})[str(partition)] = before.get((topic, partition), 0)
         ends.setdefault(topic, {})[str(partition)] = end
     options = {"startingOffsets": json.dumps(starts), "endingOffsets": json.dumps(ends), "includeHeaders": "true"}
-    return spark.read.format("odradek").options(**server, **options, subscribe=",".join(starts)).load()
+    return spark.read.format("odradek").options(**server, **options, **_UNCOMMITTED, subscribe=",".join(starts)).load()
 
 
 @click.command("restore")
@@ -225,7 +284,10 @@ def _written(
     default=True,
     help="Read the restored records back and compare their count and checksum with the archive.",
 )
+@click.option("--no-schemas", is_flag=True, help="Leave the registry alone. The records may then decode wrongly.")
+@click.option("--records-only", is_flag=True, help="Restore neither schemas, nor settings, nor groups' positions.")
 @kafka_options
+@registry_options
 @spark_options
 def main(
     path: str,
@@ -235,10 +297,17 @@ def main(
     where: str | None,
     keep_partitions: bool,
     verify: bool,
+    no_schemas: bool,
+    records_only: bool,
     kafka: dict[str, str],
+    registry: RegistryAdmin | None,
     launch: Launch,
 ) -> None:
-    """Restore the archive at PATH to topics. Exits with 1 if the restored records differ from the archive."""
+    """Restore the archive at PATH: schemas, records, and for the topics that it creates, settings and groups.
+
+    Exits with 1 if the restored records differ from the archive, or if without --to the cluster refuses a setting or a
+    group's position.
+    """
     total = local_bytes(path)
     with reported_errors():
         spark = open_fitted(with_settings(launch, path, kind), "restore", total)
@@ -253,14 +322,20 @@ def main(
             where=where,
             keep_partitions=keep_partitions,
             verify=verify,
+            registry=registry,
+            with_schemas=not no_schemas,
+            records_only=records_only,
         )
     launch.show(result)
     if result.get("mismatches"):
         say(
             "verification failed: the restored records differ from the archive. A task was retried, another producer "
-            "wrote to the topic, or the topic uses LogAppendTime"
+            "wrote to the topic, or the topic uses LogAppendTime. No settings or groups were restored"
         )
         sys.exit(1)
+    if result.get("not_restored"):
+        say("warning: the records are restored, so do not repeat the command. Set by hand what not_restored lists")
+        sys.exit(1 if target is None else 0)  # a copy beside a topic that is in use cannot have its groups
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ number, so a batch that is repeated is not written again.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 import click
@@ -16,6 +17,7 @@ from odradek.spark_jobs.tables.jars import DELTA, DELTA_SETTINGS, format_jars
 from odradek.spark_jobs.tables.sql import execute, quoted
 
 LOG = "_delta_log"
+_RESTORE, _HISTORY = "RESTORE", 100
 # Of an archive in either format.
 COLUMNS = (
     "key binary, value binary, partition int, offset bigint, timestamp timestamp, timestampType int, "
@@ -76,8 +78,17 @@ class DeltaArchive:
         """Nothing: a transaction is there or not."""
         return 0
 
-    def write_batch(self, frame: Any, batch_id: int) -> int:
+    def is_rolled_back(self) -> bool:
+        """Whether the table was restored to an earlier version since the last write."""
+        if self.is_empty():
+            return False
+        history = execute(self._spark, f"DESCRIBE HISTORY delta.{quoted(self._path)} LIMIT {_HISTORY}")
+        return next((each["operation"] for each in history if each["operation"] in ("WRITE", _RESTORE)), "") == _RESTORE
+
+    def write_batch(self, frame: Any, batch_id: int, inspect: Callable[[Any], None] | None = None) -> int:
         """Add a micro-batch, unless it is there already. Returns the number of files."""
+        if inspect is not None:
+            inspect(frame)
         # Numbers begin anew with another checkpoint, so they count for the query that this one is of.
         query = Checkpoint(self.files, self._state).query_id()
         before = self._version()

@@ -18,11 +18,12 @@ from tests.support.cluster import Cluster
 
 # Archived, more archived, the last batch once more, joined, and brought back.
 SCRIPT = """
-import json, sys
+import json, shutil, sys
 from tests.spark.table_driver import SMALL
 from tests.spark.topics import fill
 from odradek.spark_jobs.jobs import archive, restore
 from odradek.spark_jobs._driver.session import Launch
+from odradek.spark_jobs.tables.sql import execute, quoted
 
 bootstrap, topic, copy, path = sys.argv[1:]
 launch = archive.with_settings(Launch("local[2]", tuple(map("=".join, SMALL.items()))), path, "delta")
@@ -40,6 +41,11 @@ result["again"] = table.write_batch(table.read().drop("date", "hour").limit(5), 
 result["gone"] = table.compact()
 result["summary"] = archive.summary(spark, path)
 result["restored"] = restore.run(spark, path, server, target=copy)
+shutil.rmtree(f"{path}/_odradek/checkpoint")
+result["lost"] = archive.run(spark, path, source, None, compact=False)["files"]
+execute(spark, f"RESTORE delta.{quoted(table.files.uri)} TO VERSION AS OF 0")
+archive.run(spark, path, source, None, compact=False)
+result["rolled back"] = archive.summary(spark, path)
 print("RESULT " + json.dumps(result))
 """
 
@@ -72,6 +78,7 @@ def test_exactly_once_into_a_table_and_back(cluster: Cluster, tmp_path: Path) ->
         {"topic": topic, "partition": p, "records": 100, "first": 0, "last": 99, "missing": 0} for p in range(3)
     ]
     assert result["restored"] == {"records": 300, "mismatches": []}
+    assert (result["lost"], result["rolled back"]) == (0, result["summary"])
     assert (path / "_delta_log").is_dir()
 
 

@@ -1,0 +1,1 @@
+"""What an archive keeps beside its records, and how a restore brings it back: settings, groups and schemas."""
