@@ -292,6 +292,8 @@ _KEYS = (
     ConfigKey("odradek.disk.reserve.bytes", LONG, "-1", MEDIUM, rule=at_least(-1), internal=True),
     ConfigKey("odradek.disk.stall.timeout.ms", INT, "20000", MEDIUM, rule=at_least(-1), internal=True),
     ConfigKey("odradek.disk.use.root.blocks", BOOLEAN, "false", LOW, internal=True),
+    ConfigKey("odradek.share.isolation.level", STRING, "read_committed", MEDIUM,
+              rule=one_of("read_committed", "read_uncommitted"), internal=True),
     ConfigKey("odradek.stuck.thread.timeout.ms", INT, "60000", LOW, rule=at_least(3000), internal=True),
     ConfigKey("offsets.commit.required.acks", SHORT, "-1", HIGH),
     ConfigKey("offsets.commit.timeout.ms", INT, "5000", HIGH, rule=at_least(1)),

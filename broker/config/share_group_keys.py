@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from odradek.broker.config._inherited import inherited
-from odradek.broker.config.keys import ConfigKey, ConfigType, Importance, at_least, invalid, one_of
+from odradek.broker.config.keys import ConfigKey, ConfigType, Importance, at_least, invalid
 
 _DURATION = re.compile(r"by_duration:P(?=.)(?:(\d+)D)?(?:T(?=.)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d{0,9})?)S)?)?", re.I)
 _UNITS_MS = (86_400_000, 3_600_000, 60_000, 1_000)
@@ -57,9 +57,7 @@ _KEYS = (
     ConfigKey("share.auto.offset.reset", _STRING, "latest", _MEDIUM, rule=_offset_reset),
     _bounded("share.delivery.count.limit", 2),
     _bounded("share.heartbeat.interval.ms", 1),
-    ConfigKey(
-        "share.isolation.level", _STRING, "read_uncommitted", _MEDIUM, rule=one_of("read_committed", "read_uncommitted")
-    ),
+    inherited("share.isolation.level", "odradek.share.isolation.level"),
     _bounded("share.partition.max.record.locks", 100),
     _bounded("share.record.lock.duration.ms", 1_000),
     ConfigKey("share.renew.acknowledge.enable", _BOOLEAN, "true", _MEDIUM),

@@ -100,7 +100,7 @@ class ShareGroupSettings:
 def share_warnings(config: KafkaConfig) -> Iterator[str]:
     """A line for each broker default that contradicts another. Kafka does not start then; here the default applies."""
     for key in SHARE_GROUP_KEYS.values():
-        if key.broker_key is not None:
+        if key.type is ConfigType.INT and key.broker_key is not None:
             low, high = bounds(key)
             if not config[low] <= config[key.broker_key] <= config[high]:
                 yield (

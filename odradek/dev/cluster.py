@@ -233,6 +233,8 @@ _ONE_MACHINE = {
 }
 # Only a plain `odradek dev` has this, because a cluster for tests must treat consumers as Kafka does.
 _QUICK_RESTARTS = {"odradek.group.disconnect.grace.ms": "5000"}
+# For the same reason, only a cluster for tests has this.
+_KAFKAS_SHARE_GROUPS = {"odradek.share.isolation.level": "read_uncommitted"}
 
 
 class DevCluster:

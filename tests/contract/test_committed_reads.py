@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from odradek import Cluster
 from odradek.cli._kafka_tools.run import run as run_tool
 from tests.support import commands, wire
 from tests.support.transactions import transactional_producer, wait_none_open
@@ -57,6 +58,37 @@ def notice(topic):
 def test_consume(cluster, held, arguments, values, is_held):
     done = commands.run("consume", "-b", cluster.bootstrap, held, *arguments)
     assert (done.code, done.out.split(), done.err.count(notice(held))) == (0, values, int(is_held))
+
+
+def shared(bootstrap, topic, count):
+    """What `consume` does in a new share group. It waits for `count` records, and then until it is idle."""
+    group = wire.fresh_name("workers")
+    assert (
+        commands.run("configs", "set", "-b", bootstrap, "--group", group, "share.auto.offset.reset=earliest").code == 0
+    )
+    arguments = "consume", topic, "-b", bootstrap, "-g", group, "--group-protocol", "share", "--timeout-ms"
+    first, rest = commands.run(*arguments, "60000", "--max", str(count)), commands.run(*arguments, "1500")
+    return (first.out + rest.out).split(), rest.err
+
+
+@pytest.mark.parametrize("kafka4", ["odradek"], indirect=True)
+def test_a_share_group(kafka4):
+    topic = kafka4.create_topic(configs={"retention.ms": "-1"})
+    producer = write_transactions(kafka4, topic)
+    values, warnings = shared(kafka4.bootstrap, topic, 1)
+    producer.abort_transaction(60)
+    assert (values, warnings.count(notice(topic))) == (COMMITTED, 1)
+
+
+def test_the_share_groups_of_a_test_cluster_keep_kafkas_default():
+    with Cluster(1) as cluster:
+        cluster.create_topic("jobs", 1)
+        producer = transactional_producer(cluster.bootstrap_servers, "id")
+        producer.begin_transaction()
+        producer.produce("jobs", "open")
+        assert producer.flush(60) == 0
+        assert shared(cluster.bootstrap_servers, "jobs", 1) == (["open"], "")
+        producer.abort_transaction(60)
 
 
 def test_kafkas_console_consumer_keeps_its_default(cluster, held, capfd):

@@ -229,7 +229,7 @@ def test_isolation_levels(kafka4, new_queue):
             end(60)
     committed = queue.member()
     assert delivered_values(committed, 1) == [b"job a"]
-    queue.group = new_group(queue.broker)
+    queue.group = new_group(queue.broker, share_isolation_level="read_uncommitted")
     assert delivered_values(queue.member(), 3) == [b"job a", b"job b", b"job c"]
     assert delivered_values(committed, 0) == []
     producer.commit_transaction(60)

@@ -1,4 +1,4 @@
-"""Jobs on a topic with aborted transactions."""
+"""Queries and jobs on a topic with aborted transactions."""
 
 from __future__ import annotations
 
@@ -12,12 +12,14 @@ from confluent_kafka import Producer
 
 from odradek.spark_jobs.jobs import mirror, windowed_counts
 from tests.spark.test_mirror import commit, committed
-from tests.spark.topics import in_order, make_topic, reader
+from tests.spark.topics import in_order, make_topic, reader, remove_from_checkpoint
 from tests.support.cluster import Cluster
+from tests.support.polling import eventually
 
 
-def transact(producer: Producer, topic: str, name: str, count: int, end: str) -> None:
-    producer.begin_transaction()
+def transact(producer: Producer, topic: str, name: str, count: int, end: str, is_begun: bool = False) -> None:
+    if not is_begun:
+        producer.begin_transaction()
     for number in range(count):
         producer.produce(topic, f"{name}{number}", name, partition=0, timestamp=1_700_000_000_000)
     assert producer.flush(30) == 0
@@ -38,6 +40,37 @@ def transactions(cluster: Cluster) -> tuple[Producer, str]:
 
 def values(spark: Any, cluster: Cluster, topic: str) -> list[str]:
     return [bytes(row.value).decode() for row in in_order(reader(spark, cluster, topic).collect())]
+
+
+@pytest.mark.parametrize("is_committed", [True, False], ids=["committed", "planned"])
+def test_a_checkpoint_of_the_former_default_waits_for_its_transaction(
+    spark, cluster, transactions, tmp_path, is_committed
+):
+    producer, topic = transactions
+    assert values(spark, cluster, topic) == [*(f"a{number}" for number in range(70)), "b0", "b1"]
+    seen = []
+
+    def start(**options):
+        source = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic, "startingOffsets": "earliest"}
+        frame = spark.readStream.format("odradek").load(**source, **options)
+        writer = frame.writeStream.foreachBatch(lambda rows, _: seen.extend(row.offset for row in rows.collect()))
+        return writer.option("checkpointLocation", str(tmp_path)).start()
+
+    query = start(**{"kafka.isolation.level": "read_uncommitted"})
+    query.processAllAvailable()
+    query.stop()
+    assert seen[-1] == 79
+    if not is_committed:
+        remove_from_checkpoint(tmp_path, "commits", 0)
+    seen.clear()
+    query = start(**{"kafkaConsumer.pollTimeoutMs": "2000"})
+    try:
+        assert not query.awaitTermination(10)
+        transact(producer, topic, "d", 1, "commit", is_begun=True)
+        eventually(lambda: query.exception() or 80 in seen, "the record after the checkpoint")
+    finally:
+        query.stop()
+    assert seen == ([80] if is_committed else [*range(70), 74, 75, 79, 80])
 
 
 def test_mirror_copies_committed_records(

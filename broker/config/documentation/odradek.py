@@ -110,6 +110,8 @@ KEYS: dict[str, str] = {
     "odradek.disk.use.root.blocks": "Whether the blocks that ext4 reserves for root count as free space, if the "
     "broker may write them. odradek dev and the pytest fixtures set it. On a server, it would leave no room for a "
     "ZooKeeper that runs as another user.",
+    "odradek.share.isolation.level": "The share.isolation.level of share groups that do not set it. With "
+    "read_uncommitted, they receive aborted and open transactions, as in Apache Kafka.",
     "odradek.stuck.thread.timeout.ms": "How long a ZooKeeper, controller or network thread may make no progress "
     "before the broker logs all stacks and fails /health/live. Waiting for an unreachable ZooKeeper does not count.",
 }

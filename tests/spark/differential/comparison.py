@@ -6,6 +6,7 @@ from tests.spark.differential.runs import run
 from tests.spark.differential.scenarios import Scenario, generate
 
 SAME = "same"
+EDGES = ("earliest", "latest")
 
 
 class Result(NamedTuple):
@@ -104,6 +105,14 @@ def _closed_consumer(found):
     return is_closed and not found.our_error and found.nothing_is_missed()
 
 
+def _limit_in_an_open_transaction(found):
+    """We stop at the transaction or wait for it, where the connector fails or takes it for the partition's end."""
+    options = found.scenario.options
+    has_limit = any(name.startswith(("starting", "ending")) and options[name] not in EDGES for name in options)
+    is_open = any(change.kind == "open" for change in found.changes)
+    return has_limit and is_open and options["kafka.isolation.level"] == "read_committed" and not found.our_error
+
+
 DOCUMENTED = {
     "the connector uses a closed consumer": _closed_consumer,
     "an assigned partition does not exist": _missing_assigned_partition,
@@ -112,6 +121,7 @@ DOCUMENTED = {
     "a topic is recreated": _recreated_topic,
     "availableNow with minOffsetsPerTrigger": _available_now_with_a_minimum,
     "the start is not in the checkpoint": _start_not_stored,
+    "a start or end lies inside an open transaction": _limit_in_an_open_transaction,
 }
 
 
