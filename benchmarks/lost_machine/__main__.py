@@ -72,7 +72,8 @@ def measure(network: Network, fault: Fault, options: argparse.Namespace, stack: 
         machines.start_zookeeper(number)
     victim = machines.wait_for_quorum().index("leader" if fault.has_roles else "follower")
     other, settings = (victim + 1) % 3, {**fault.settings, **dict(each.split("=", 1) for each in options.set)}
-    machines.start_brokers(options.target, victim if fault.has_roles else other, options.processes, settings)
+    sides = {(victim + 2) % 3: options.follower} if options.follower else {}
+    machines.start_brokers(options.target, victim if fault.has_roles else other, options.processes, settings, sides)
     fault.prepare(machines)
     loads = {name: Load(machines, victim, name, "", stack) for name in options.clients}
     for name in (each for each in options.clients if each in fault.clients):
@@ -116,10 +117,11 @@ def main() -> None:
     parser.add_argument("--tls", action="store_true", help="for clients, brokers and ZooKeeper")
     parser.add_argument("--set", nargs="+", default=(), metavar="KEY=VALUE", help="settings of the brokers")
     parser.add_argument("--source", type=Path, metavar="DIR", help="run the brokers from another release's source")
+    parser.add_argument("--follower", metavar="SIDE", help="kafka or a commit, for one machine that does not fail")
     parser.add_argument("--json", type=Path, metavar="FILE", help="also write the results there")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="copy the logs there")
     options = parser.parse_args()
-    if options.target == "kafka" or "Java" in options.clients:
+    if "kafka" in (options.target, options.follower) or "Java" in options.clients:
         kafka.libraries()  # Inside the namespace, Maven could not fetch them.
     isolation.enter("benchmarks.lost_machine")
     if isolation.missing():

@@ -7,18 +7,22 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from functools import partial
 from typing import NamedTuple
 
+from benchmarks.failover import wait
 from benchmarks.lost_machine.loads import SETTINGS
-from benchmarks.lost_machine.machines import MACHINES, ZOOKEEPER_PORT, Machines
+from benchmarks.lost_machine.machines import LIMIT_S, MACHINES, ZOOKEEPER_PORT, Machines
 from odradek.client._topics import create_topic
+from odradek.dev.processes import ManagedProcess
 
 _PARTITIONS, _TOPICS = 5_000, 25
 _KAFKAS_SESSION = {"zookeeper.session.timeout.ms": "18000"}
 _IMPATIENT = {"librdkafka": "acks=1 request.timeout.ms=8000 socket.timeout.ms=8000"}
+_TEN_SECONDS = {"librdkafka": "message.timeout.ms=10000"}
+_TO_ZOOKEEPER = [["OUTPUT", "-p", "tcp", "--dport", str(ZOOKEEPER_PORT), "-j", "DROP"]]
 
 
 class Fault(NamedTuple):
@@ -88,25 +92,43 @@ def _spin(machines: Machines, victim: int, stack: ExitStack) -> None:
         _run_beside([sys.executable, "-c", "while True: pass"], stack)
 
 
-def _delay_syncs(machines: Machines, delay_ms: int, stack: ExitStack) -> None:
+def delay_syncs(processes: Iterable[ManagedProcess], delay_ms: int, stack: ExitStack) -> None:
     calls = "fsync,fdatasync"
     delay = ["strace", "-fqq", "-o", os.devnull, f"-etrace={calls}", f"-einject={calls}:delay_enter={delay_ms}ms"]
-    _run_beside([*delay, *(f"-p{each.pid}" for each in machines.zookeepers.values())], stack)
+    _run_beside([*delay, *(f"-p{each.pid}" for each in processes)], stack)
     time.sleep(1)
 
 
 def _slow_syncs(machines: Machines, victim: int, stack: ExitStack) -> None:
-    _delay_syncs(machines, 3_000, stack)
+    delay_syncs(machines.zookeepers.values(), 3_000, stack)
     create_topic(machines.client, "written-slowly", 3, len(MACHINES))
 
 
 def _stall_zookeepers(machines: Machines, victim: int, stack: ExitStack) -> None:
     """The servers keep their quorum, but hear nothing of the brokers until all sessions have expired."""
-    _delay_syncs(machines, 1_000, stack)
+    delay_syncs(machines.zookeepers.values(), 1_000, stack)
     with ExitStack() as stall:
         for number in MACHINES:
             _drop(machines, number, [["INPUT", "-p", "tcp", "--dport", str(ZOOKEEPER_PORT), "-j", "DROP"]], stall)
         time.sleep(10)
+
+
+def _cut_from_zookeeper(machines: Machines, victim: int, stack: ExitStack) -> None:
+    _drop(machines, victim, _TO_ZOOKEEPER, stack)
+
+
+def _cut_from_slow_zookeeper(machines: Machines, victim: int, stack: ExitStack) -> None:
+    delay_syncs(machines.zookeepers.values(), 300, stack)
+    _cut_from_zookeeper(machines, victim, stack)
+
+
+def _delay_session(machines: Machines, victim: int, stack: ExitStack) -> None:
+    """The broker hears of its expiry. The syncs keep it from a new session until it is cut off."""
+    _stall_zookeepers(machines, victim, stack)
+    wait(lambda: victim in machines.logged("has ended, starting a new one"), LIMIT_S, "the expiry", 20)
+    with ExitStack() as cut:
+        _cut_from_zookeeper(machines, victim, cut)
+        time.sleep(12)
 
 
 def _stop_zookeeper(machines: Machines, number: int, stack: ExitStack) -> None:
@@ -146,6 +168,18 @@ FAULTS = {
     "thawed": Fault("Frozen for 10 s", _freeze, 10),
     "paused": Fault("All machines frozen for 60 s", _freeze_all, 1),
     "zookeeper-stalled": Fault("All sessions expired, and syncs take 1 s", _stall_zookeepers, 30),
+    "late-session": Fault("All sessions expired, and the next one is 12 s late", _delay_session, 5),
+    "no-zookeeper": Fault(
+        "Cut off from ZooKeeper, with sessions of 18 s",
+        _cut_from_zookeeper,
+        clients=_TEN_SECONDS,
+        settings=_KAFKAS_SESSION,
+    ),
+    "no-zookeeper-many": Fault(
+        f"Cut off from ZooKeeper, whose syncs take 0.3 s, {_PARTITIONS:,} partitions",
+        _cut_from_slow_zookeeper,
+        prepare=_create_many,
+    ),
     # No other broker may count as isolated, or lose its session.
     "busy": Fault("Busy cores", _spin, 20),
     "frozen": Fault("Frozen for 2 s", _freeze, 2),

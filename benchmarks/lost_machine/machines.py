@@ -12,6 +12,7 @@ from pathlib import Path
 
 from benchmarks.clusters import comparable_cluster
 from benchmarks.failover import wait
+from benchmarks.ordinary._sides import variant_named
 from odradek.dev.processes import ManagedProcess
 from odradek.dev.zookeeper import java_command
 from odradek.network.client.cluster_client import ClusterClient
@@ -87,7 +88,12 @@ class Machines:
         wait(lambda: all(map(self.role, MACHINES)), LIMIT_S, "ZooKeeper's quorum", 500)
         return list(map(self.role, MACHINES))
 
-    def start_brokers(self, target: Kind, controller: int, processes: int, own: Mapping[str, str]) -> None:
+    def start_brokers(
+        self, target: Kind, controller: int, processes: int, own: Mapping[str, str], sides: Mapping[int, str] = {}
+    ) -> None:
+        """The machines in `sides` run `kafka` or a commit instead of the target."""
+        variants = {number: variant_named(side, self.directory) for number, side in sides.items()}
+        kinds = [variants[each].kind if each in variants else target for each in MACHINES]
         connect = ",".join(f"{host}:{ZOOKEEPER_PORT}" for host in self.hosts)
         settings = _installed("server.properties", r"zookeeper\.\w+\.timeout\.ms|min\.insync\.replicas|offsets\.[\w.]+")
         if self.ca:
@@ -98,14 +104,14 @@ class Machines:
             settings |= {"inter.broker.listener.name": "SSL"}
             for prefix in ("ssl", "zookeeper.ssl"):
                 settings |= {f"{prefix}.keystore.location": self._key, f"{prefix}.truststore.location": self.ca}
-        self.cluster = comparable_cluster([target] * len(MACHINES), self.directory, connect, {**settings, **own})
+        self.cluster = comparable_cluster(kinds, self.directory, connect, {**settings, **own})
         self._stack.callback(self.cluster.kill)
         for count, number in enumerate(sorted(MACHINES, key=lambda each: each != controller), 1):
             broker = self.cluster.brokers[number]
             broker.prefix, broker.environment["ODRADEK_PROCESSES"] = self.network.prefix(number), str(processes)
             broker.settings["listeners"] = f"{'SSL' if self.ca else 'PLAINTEXT'}://{self.hosts[number]}:9092"
-            if self._source is not None:
-                run_from(broker, self._source)
+            if source := variants[number].tree if number in variants else self._source:
+                run_from(broker, source)
             broker.start()
             wait(partial(self._has_joined, count * processes), LIMIT_S, "a broker", 200)
 

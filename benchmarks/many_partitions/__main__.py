@@ -42,7 +42,7 @@ def measure(side: str, options: argparse.Namespace, stack: ExitStack) -> None:
     for topic, count in busy.items():
         create(cluster, topic, count)
     for event in map(EVENTS.__getitem__, options.events * options.rounds):
-        result = suffer(cluster, zookeeper.connect, event, busy)
+        result = suffer(cluster, zookeeper, event, busy, options.sync_ms)
         waits = " | ".join(f"{each:.1f}" for each in result.waits_s.values())
         stop = "" if result.stop_s is None else f"{result.stop_s:.1f}"
         print(f"| {event.title} | {side} | {waits} | {result.lost} | {result.last_s:.1f} | {stop} |", flush=True)
@@ -55,6 +55,7 @@ def main() -> None:
     parser.add_argument("--busy", nargs="+", type=int, default=[6, 300], metavar="PARTITIONS")
     parser.add_argument("--events", nargs="+", choices=EVENTS, default=list(EVENTS))
     parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--sync-ms", type=int, default=0, help="strace delays ZooKeeper's syncs during each event")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="leave the brokers' logs and data there")
     options = parser.parse_args()
     if options.partitions < BROKERS:

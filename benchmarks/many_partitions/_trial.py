@@ -15,7 +15,9 @@ from typing import Final, NamedTuple
 from confluent_kafka import Producer
 
 from benchmarks.failover import wait
+from benchmarks.lost_machine.faults import delay_syncs
 from odradek.client._topics import create_topic
+from odradek.dev.zookeeper import ZooKeeperServer
 from odradek.network.client.cluster_metadata import PartitionMetadata
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest
 from tests.support.cluster import Broker, Cluster
@@ -78,15 +80,17 @@ def create(cluster: Cluster, topic: str, partitions: int) -> None:
     cluster.wait_topic(topic, partitions)
 
 
-def suffer(cluster: Cluster, zookeeper: str, event: Event, busy: Mapping[str, int]) -> Result:
+def suffer(cluster: Cluster, zookeeper: ZooKeeperServer, event: Event, busy: Mapping[str, int], sync_ms: int) -> Result:
     """Nothing asks a broker for the other topics meanwhile. The cluster is whole again afterwards."""
-    with ExitStack() as stack, zookeeper_client(zookeeper) as znodes:
+    with ExitStack() as stack, zookeeper_client(zookeeper.connect) as znodes:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="many-")))
         controller = json.loads(znodes.get("/controller")[0])["brokerid"]
         victim = next(each for each in cluster.brokers if (each.broker_id == controller) == event.is_controller)
         writers = [_start_writer(cluster, topic, count, directory / topic, stack) for topic, count in busy.items()]
         wait(lambda: all((directory / each).stat().st_size for each in busy), _LIMIT_S, "the first records", 100)
         time.sleep(_CALM_S + max(busy.values()) / RATE / 2)
+        if sync_ms:
+            delay_syncs([zookeeper.process], sync_ms, stack)
         began, stop_s = time.time(), None
         if event.is_planned:
             victim.stop()
@@ -95,7 +99,8 @@ def suffer(cluster: Cluster, zookeeper: str, event: Event, busy: Mapping[str, in
             victim.kill()
             wait(lambda: not znodes.exists(f"/brokers/ids/{victim.broker_id}"), _LIMIT_S, "the session's end", 20)
             began = time.time()
-        last_s = _await_last_epoch([each for each in cluster.brokers if each is not victim], began) - began
+        others = [each for each in cluster.brokers if each is not victim]
+        last_s = _await_last_epoch(others, began, _CALM_S + 5 * sync_ms / 1000) - began
         for writer in writers:
             writer.communicate(timeout=_LIMIT_S)
             if writer.returncode:
@@ -119,7 +124,7 @@ def _start_writer(cluster: Cluster, topic: str, count: int, output: Path, stack:
     return process
 
 
-def _await_last_epoch(brokers: list[Broker], began: float) -> float:
+def _await_last_epoch(brokers: list[Broker], began: float, calm_s: float) -> float:
     """A replica writes this file when it begins to lead, or gets the first record of an epoch.
 
     The followers of quiet partitions get none, and those of busy ones have had theirs soon after the election.
@@ -127,7 +132,7 @@ def _await_last_epoch(brokers: list[Broker], began: float) -> float:
     while True:
         time.sleep(2 * _CALM_S)
         last = max(each.stat().st_mtime for it in brokers for each in it.data.glob("quiet-*/leader-epoch-checkpoint"))
-        if began < last < time.time() - _CALM_S:
+        if began < last < time.time() - calm_s:
             return last
         if time.time() > began + _LIMIT_S:
             raise RuntimeError("the partitions get no new leaders")
