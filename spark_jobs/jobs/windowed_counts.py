@@ -18,6 +18,9 @@ from odradek.spark_jobs._settings.connection import connection_options
 from odradek.spark_jobs._settings.options import ReadOptions
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 
+_CLOCK_SKEW = "INTERVAL 1 MINUTE"
+"""A timestamp that is at most this far ahead counts as the present. Otherwise a fast clock would close no window."""
+
 
 def counts(
     spark: Any, source_options: dict[str, str], *, window: str, slide: str | None, watermark: str, by: str
@@ -26,12 +29,8 @@ def counts(
     from pyspark.sql import functions as f
 
     stream = spark.readStream.format("odradek").options(**committed_by_default(source_options)).load()
-    grouped = (
-        stream.selectExpr("timestamp", f"cast({by} as string) as counted")
-        .withWatermark("timestamp", watermark)
-        .groupBy(f.window("timestamp", window, slide), "counted")
-        .count()
-    )
+    records = _with_watermark(stream.selectExpr("timestamp", f"cast({by} as string) as counted"), watermark)
+    grouped = records.groupBy(f.window("timestamp", window, slide), "counted").count()
     iso = "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'"
     value = f.to_json(
         f.struct(
@@ -43,6 +42,16 @@ def counts(
         {"ignoreNullFields": "false"},
     )
     return grouped.select(f.col("counted").alias("key"), value.alias("value"))
+
+
+def _with_watermark(records: Any, delay: str) -> Any:
+    """A record from the future keeps its window, but does not move the watermark, which would make all others late.
+
+    The watermark follows a column of its own. Its metadata then makes Spark apply it to the records' timestamps.
+    """
+    past = f"if(timestamp <= now() + {_CLOCK_SKEW}, least(timestamp, now()), timestamp_seconds(0)) AS past"
+    marked = records.selectExpr("*", past).withWatermark("past", delay)
+    return marked.withMetadata("timestamp", marked.schema["past"].metadata).drop("past")
 
 
 def start(frame: Any, sink_options: dict[str, str], *, mode: str, checkpoint: str, every: str | None) -> Any:

@@ -10,8 +10,9 @@ from typing import Any
 import pytest
 
 from odradek.spark_jobs.jobs import windowed_counts
+from tests.spark.tables import Record, committed_records, send
 from tests.spark.topics import fill, make_topic, reader
-from tests.support.cluster import Cluster
+from tests.support.cluster import CLOCK, Cluster
 
 
 @pytest.mark.parametrize("mode", ["append", "update"])
@@ -44,3 +45,21 @@ def test_counts(spark: Any, cluster: Cluster, tmp_path: Path, mode: str) -> None
         counted = {(int(v["window_start"][20:23]) // 100, v["key"]): v["count"] for v in values}
         assert counted == dict(expected)
         assert len(values) == len(expected)
+
+
+@pytest.mark.parametrize("mode", ["append", "update"])
+def test_a_record_from_the_future_makes_no_other_late(spark, cluster, tmp_path, mode):
+    topic, output = make_topic(cluster, 1), make_topic(cluster, 1)
+    server, now = {"kafka.bootstrap.servers": cluster.bootstrap}, CLOCK.wall_ms()
+    source = {**server, "subscribe": topic, "startingOffsets": "earliest"}
+    frame = windowed_counts.counts(spark, source, window="1 minute", slide=None, watermark="5 minutes", by="key")
+
+    def run(*records):
+        send(cluster, topic, [Record(key, b"", 0, now + minutes * 60_000) for key, minutes in records])
+        sink = {**server, "topic": output}
+        assert windowed_counts.start(frame, sink, mode=mode, checkpoint=str(tmp_path), every=None).awaitTermination(120)
+
+    run((b"first", -60), (b"tomorrow", 24 * 60))
+    run(*[(b"on time", -30)] * 100, (b"late", -90), (b"open", -1))
+    found = {each["key"]: each["count"] for each in (json.loads(m.value()) for m in committed_records(cluster, output))}
+    assert found == {"first": 1, "on time": 100} | ({"tomorrow": 1, "open": 1} if mode == "update" else {})
