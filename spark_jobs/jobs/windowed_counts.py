@@ -12,7 +12,6 @@ import click
 
 from odradek.spark_jobs._driver.batches import await_open_transactions
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.isolation import committed_by_default
 from odradek.spark_jobs._driver.session import Files, Launch, kafka_options, say, spark_options
 from odradek.spark_jobs._settings.connection import connection_options
 from odradek.spark_jobs._settings.options import ReadOptions
@@ -28,7 +27,7 @@ def counts(
     """The streaming frame of counts, ready for the sink. ``by`` is an SQL expression over the source's columns."""
     from pyspark.sql import functions as f
 
-    stream = spark.readStream.format("odradek").options(**committed_by_default(source_options)).load()
+    stream = spark.readStream.format("odradek").options(**source_options).load()
     records = _with_watermark(stream.selectExpr("timestamp", f"cast({by} as string) as counted"), watermark)
     grouped = records.groupBy(f.window("timestamp", window, slide), "counted").count()
     iso = "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'"
@@ -101,7 +100,7 @@ def main(
     source = {"startingOffsets": "earliest", "subscribe": topic, **kafka}
     spark = open_for_topics(launch, "windowed-counts", source, endless=not once)
     position = Checkpoint(Files(spark, checkpoint), ".").offsets()
-    await_open_transactions(ReadOptions.parse(committed_by_default(source), streaming=True), position)
+    await_open_transactions(ReadOptions.parse(source, streaming=True), position)
     frame = counts(spark, source, window=window, slide=slide, watermark=watermark, by=by)
     target = {**connection_options(kafka), "topic": output}
     query = start(frame, target, mode=mode, checkpoint=checkpoint, every=None if once else every)
