@@ -71,10 +71,13 @@ def run(
     resume_from: str | None = None,
     migrate: bool = False,
     schema_columns: bool | None = None,
+    widen_columns: bool = False,
+    sibling_columns: bool = False,
 ) -> dict[str, Any]:
     """Write new records to the table until caught up, or forever with ``every``. Raises click.ClickException."""
     from odradek.spark_jobs.tables._batches import interval_ms, own_session, write_batches
     from odradek.spark_jobs.tables._contract import bind
+    from odradek.spark_jobs.tables._widening import Consent
     from odradek.spark_jobs.tables.writer import BatchWriter
 
     every_ms = interval_ms(spark, every) if every else None
@@ -92,9 +95,9 @@ def run(
     bind(table, values, keyed, migrate=migrate, schema_columns=schema_columns)
     if dead_letter_topic is not None:
         ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
-    write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact, bool(retention))
+    write = BatchWriter(opener, files.uri, checkpoint.name, values, keyed, dead_letters, compact, bool(retention))
+    write.consent = Consent(widen_columns, sibling_columns)
     options = _fit_batches(spark, ReadOptions.parse(with_defaults(source_options), streaming=True))
-    write.keyed = keyed if keyed is not None and keyed.options else None
     with own_session(spark) as session:
         position = write.resume(session, options, resume_from)
         totals = write_batches(session, write, checkpoint, options, position, every_ms)
@@ -259,6 +262,12 @@ def _values(
     default=None,
     help="Store each row's schema id and name. Default: in new tables with a registry.",
 )
+@click.option(
+    "--widen-columns", is_flag=True, help="Rewrite the table if a column needs a wider type for a value. Default: stop."
+)
+@click.option(
+    "--sibling-columns", is_flag=True, help="Store values that their column cannot hold in a new one. Default: stop."
+)
 @click.option("--upsert", is_flag=True, help="Keep the latest row of each key; a tombstone deletes it.")
 @key_options
 @click.option(
@@ -304,6 +313,8 @@ def main(
     resume_from: str | None,
     migrate: bool,
     schema_columns: bool | None,
+    widen_columns: bool,
+    sibling_columns: bool,
     kafka: dict[str, str],
     launch: Launch,
     **decoding: Any,
@@ -336,6 +347,8 @@ def main(
             resume_from=resume_from,
             migrate=migrate,
             schema_columns=schema_columns,
+            widen_columns=widen_columns,
+            sibling_columns=sibling_columns,
         )
     launch.show(result)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import click
@@ -13,14 +13,16 @@ from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.schemas.registry import RegistryError
-from odradek.spark_jobs.schemas.apply import ERROR
+from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.schemas.decoders import MissingPackageError
+from odradek.spark_jobs.tables import _widening as w
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._identities import Keyed
 from odradek.spark_jobs.tables._keys import NO_KEY
 from odradek.spark_jobs.tables._layout import Layout, layout_of, split_columns
 from odradek.spark_jobs.tables._letters import REASON_CHARACTERS, record_bytes
 from odradek.spark_jobs.tables._partitioning import refusal
+from odradek.spark_jobs.tables._stores import Path
 from odradek.spark_jobs.tables.decoding import DECODED, Group, Values, undecoded
 from odradek.spark_jobs.tables.formats import Table
 
@@ -43,6 +45,8 @@ class Batch:
     first: tuple[str, int, int] | None
     """The topic, partition and offset of an accepted record, if possible of one that is no tombstone."""
     warnings: tuple[str, ...] = ()
+    widened: Mapping[Path, Any] = field(default_factory=dict)
+    """The table's columns that have another type in ``schema``."""
 
 
 def decode_batch(
@@ -51,21 +55,67 @@ def decode_batch(
     table: Table,
     schema: Any,
     keep: Callable[[Any], Any],
-    *,
-    upsert: bool = False,
-    keyed: Keyed | None = None,
+    keyed: Keyed | None,
+    consent: w.Consent,
 ) -> Batch:
     """Decode records for a table with this schema. ``keep`` caches a DataFrame. Raises click.ClickException.
 
     Schemas add their columns in the order of their first decoded records, so batch boundaries do not change the result
     within a partition.
     """
-    own = [each.name for each in keyed.fields] if keyed else []
-    layout = layout_of(table, own, upsert=upsert)
+    own = [each.name for each in keyed.fields] if keyed and keyed.options else []
+    layout = layout_of(table, own, upsert=keyed is not None)
     if layout.has_schema_columns:
         schema = c.merged(schema, t.StructType([t.StructField(name, t.StringType()) for name in c._SCHEMA_COLUMNS]))
-    decode = functools.partial(_groups, values=values, upsert=upsert and keyed is None, layout=layout)
-    decoded = decode(records) if keyed is None else keyed.groups(records, table, keep, layout, decode)
+    decode = functools.partial(_decoded, records, values, table, keep, keyed, own, layout)
+    batch = decode(schema)
+    if not (siblings := w.new_siblings(layout)) or (consent.to_siblings and not consent.to_rewrite):
+        return batch
+    overflows = w.overflows(siblings, batch.rows)
+    widened = _without_siblings(batch, overflows, table, layout, decode)
+    if widened is not None and (consent.to_rewrite or not widened.widened):
+        return widened
+    if consent.to_siblings:
+        return batch
+    choices = w.choices([each.sibling for each in overflows], can_widen=widened is not None)
+    raise click.ClickException(f"{overflows[0]}; the batch was not written. {choices}")
+
+
+def _without_siblings(
+    batch: Batch, overflows: list[w.Overflow], table: Table, layout: Layout, decode: Callable[[Any], Batch]
+) -> Batch | None:
+    """The batch with each value in its field's own column, which is widened for that. None if no type has them all."""
+    stored, fixed, types = table.read(), {(each.column,) for each in table.partitioning}, {}
+    while overflows:
+        schema = w.drop(w.new_siblings(layout), layout, batch.schema)
+        for sibling, _ in overflows:
+            if not sibling.can_replace_own() or tuple(map(str.lower, sibling.own_path)) in fixed:
+                return None
+            schema = w.widen(sibling, layout, schema)
+            if w.has_column(stored, sibling.own_path):
+                types[sibling.own_path] = spark_type(sibling.column.type)
+        batch = decode(schema)
+        overflows = w.overflows(w.new_siblings(layout), batch.rows)
+    if not w.is_exact(stored, types):
+        return None
+    schema = w.drop(w.new_siblings(layout), layout, batch.schema)
+    rows, changed, warnings = c.conformed(batch.rows, schema), layout.changed_properties(), split_columns(layout.root)
+    return replace(batch, schema=schema, rows=rows, properties=changed, warnings=tuple(warnings), widened=types)
+
+
+def _decoded(
+    records: Any,
+    values: Values,
+    table: Table,
+    keep: Callable[[Any], Any],
+    keyed: Keyed | None,
+    own: list[str],
+    layout: Layout,
+    schema: Any,
+) -> Batch:
+    """With the siblings that the schemas may need. `own` has the columns that identify rows, unless the key does."""
+    decode = functools.partial(_groups, values=values, upsert=keyed is not None and not own, layout=layout)
+    decoded = keyed.groups(records, table, keep, layout, decode) if keyed and own else decode(records)
     groups = [each._replace(records=keep(_checked(table, each))) for each in decoded]
     usable: list[Group] = []
     firsts = []

@@ -29,9 +29,8 @@ from odradek.spark_jobs.tables._change_events import CREATE, DELETE, PLACEHOLDER
 from odradek.spark_jobs.tables._connect_columns import shape
 from odradek.spark_jobs.tables._identities import ID, NEWS, Keep, Keyed, News, Reading, State, _Known
 from odradek.spark_jobs.tables._layout import Column, Layout, layout_of
-from odradek.spark_jobs.tables._memory import DIRECTORY, Memory, expired
+from odradek.spark_jobs.tables._memory import REMEMBER_MS, Memory
 from odradek.spark_jobs.tables._placement import place
-from odradek.spark_jobs.tables._settings import retention_ms
 from odradek.spark_jobs.tables._stores import Store
 from odradek.spark_jobs.tables._unavailable import (
     CHANGE,
@@ -65,10 +64,9 @@ _OP, _TABLE, _POSITION, _TIME, _UNAVAILABLE = (f"{CHANGE}.{each.name}" for each 
 _TYPES, _ROW = "_types", "_row"
 _SUBJECT = "the change event"
 _BUCKET, _BUCKETS = f"{ID}_bucket", 256
-_TRUNCATES, _MEMORY, _MEMORY_BYTES = "truncates", "keys", "key_bytes"
+_TRUNCATES = "truncates"
 _HAD_PLACEHOLDERS = "placeholders"
 _NEW_KEY_HEADER = "__debezium.newkey"
-_REMEMBER_MS = 7 * 86_400_000
 # Positions start again in a database that was restored or replaced, so beyond such a distance the time decides.
 # PostgreSQL gives the time of the commit, and MySQL that at which the statement began, perhaps to wait for a lock.
 _NEAR_MS, _NEAR_COMMIT_MS = 3_600_000, 1_000
@@ -119,7 +117,7 @@ class Debezium(Keyed):
         truncates = {(topic, name): tuple(at) for topic, name, *at in state.get(_TRUNCATES, ())}
         truncates |= {source: max(at, truncates.get(source, at)) for source, at in new.items()}
         is_current = ~f.expr(_is_truncated(truncates).format(row=""))
-        memory = Memory(files, state.get(_MEMORY, ()), state.get(_MEMORY_BYTES, {}), may_be_lost=self.is_migrating)
+        memory = Memory(files, state, may_be_lost=self.is_migrating)
         stored = table.read()
         earlier, rows = memory.read(stored).where(is_current), rows.where(~is_truncate & is_current)
         has_earlier = bool(memory.sizes)
@@ -142,17 +140,15 @@ class Debezium(Keyed):
             memory.add(versions, functools.partial(_needed, stored))
         own = {
             _TRUNCATES: [[*source, *at] for source, at in sorted(truncates.items())],
-            _MEMORY: list(memory.sizes),
-            _MEMORY_BYTES: memory.sizes,
+            **memory.state(),
             _HAD_PLACEHOLDERS: is_filled or state.get(_HAD_PLACEHOLDERS, False),
         }
         return _dated(rows), _MATCHING._replace(is_truncated=_is_truncated(new) if new else None), {**state, **own}
 
-    def expire(self, table: Table, files: Files) -> None:
-        head, retention = table.head(), retention_ms(table.properties())
-        if head.position is not None and retention is not None:
-            names = expired(files.children(DIRECTORY), head.state.get(_MEMORY, ()), SystemClock().wall_ms() - retention)
-            files.change([], [f"{DIRECTORY}/{name}" for name in names])
+    def widened(self, files: Files, stored: Any, schema: Any, state: State) -> State:
+        memory = Memory(files, state, may_be_lost=self.is_migrating)
+        memory.convert(stored, lambda versions: c.conformed(versions, schema))
+        return {**state, **memory.state()}
 
     def _identify_rows(self, rows: Any, keep: Keep, known: _Known) -> tuple[Any, _Known]:
         raise click.ClickException("the table has rows that were written without --debezium; use a new table")
@@ -366,12 +362,12 @@ def _warn_of_unavailable(count: int) -> None:
 
 
 def _needed(stored: Any, versions: Any) -> Any:
-    """A rejected event matters until its row is complete again; the rest for `_REMEMBER_MS` of source time."""
+    """A rejected event matters until its row is complete again; the rest for `REMEMBER_MS` of source time."""
     is_delete, millis = f.col(_OP) == DELETE, f.unix_millis(_TIME)
     (newest,) = versions.agg(f.max(f.when(is_delete, millis))).first()
     # An old row that awaits its new key remains as long as the key's delete.
     of_key = f.max(millis).over(Window.partitionBy(c.TOPIC, ID))
-    is_recent = (f.col(_OP) == REJECTED) | (of_key >= (newest or 0) - _REMEMBER_MS)
+    is_recent = (f.col(_OP) == REJECTED) | (of_key >= min(newest or 0, SystemClock().wall_ms()) - REMEMBER_MS)
     recent = versions.withColumn(ROLE, is_recent).where(ROLE).drop(ROLE)
     complete = stored.where(~_lacks()).select(c.TOPIC, ID, c.PARTITION, c.OFFSET)
     same = " AND ".join(f"v.{name} = s.{name}" for name in (c.TOPIC, ID, c.PARTITION))

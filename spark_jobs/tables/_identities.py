@@ -21,10 +21,12 @@ from odradek.schemas.errors import RecordError, RegistryError, UnknownSchemaErro
 from odradek.spark_jobs._driver.session import Files, say
 from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.tables import columns as c
+from odradek.spark_jobs.tables._deletes import with_deletes
 from odradek.spark_jobs.tables._key_contract import KEYS_PROPERTY, MAX_SHAPES, KeyContract, KeyShape, Seen
 from odradek.spark_jobs.tables._keys import KeyReader, KeyRule
 from odradek.spark_jobs.tables._layout import Layout
-from odradek.spark_jobs.tables._upsert import Matching, detached, latest, merge_view
+from odradek.spark_jobs.tables._memory import Memory
+from odradek.spark_jobs.tables._upsert import BY_KEY, Matching, detached, latest, merge_view
 from odradek.spark_jobs.tables.decoding import Group, undecoded
 from odradek.spark_jobs.tables.formats import Table, _overtaken
 from odradek.spark_jobs.tables.sql import _caching, execute
@@ -104,10 +106,13 @@ class Keyed:
         self, table: Table, files: Files, rows: Any, rejected: Any, state: State
     ) -> tuple[Any, Matching, State]:
         """The rows to merge, how they match the table's, and the state for the commit. `rejected` may be None."""
-        return rows, Matching(ID), state
+        matching, memory = Matching(ID) if self.options else BY_KEY, Memory(files, state, may_be_lost=self.is_migrating)
+        rows = with_deletes(rows, table.read(), memory, matching, self.options)
+        return rows, matching, {**state, **memory.state()}
 
-    def expire(self, table: Table, files: Files) -> None:
-        """Delete what only the states of versions older than the table's retention need."""
+    def widened(self, files: Files, stored: Any, schema: Any, state: State) -> State:
+        """The state for the commit that gives the table's rows, `stored`, the types of this schema."""
+        return state
 
     def _checked(self, records: Any, table: Table, keep: Keep) -> Any:
         """The records with `fields` and an error. What they teach about the keys is stored before it is used."""

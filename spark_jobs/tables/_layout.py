@@ -116,7 +116,8 @@ class Layout:
             raise SchemaConflictError(f"the table property {LAYOUT_PROPERTY} is invalid: {error}") from None
         if not self.root.children:
             self.root = Column(RECORD, holds=frozenset())
-        self._loaded = self.root = replace(self.root, avoided=avoided)
+        self.stored = self.root = replace(self.root, avoided=avoided)
+        """The columns that the table has, whereas `root` grows."""
 
     def pin(self, number: int, schema: Schema | None) -> None:
         """Note what the registry has under an id. Raises click.ClickException if the table has seen something else."""
@@ -144,7 +145,7 @@ class Layout:
 
     def changed(self) -> str | None:
         """The new value of `LAYOUT_PROPERTY`; None if the table's is still right."""
-        return None if self.root == self._loaded else json.dumps(_entry(self.root), separators=(",", ":"))
+        return None if self.root == self.stored else json.dumps(_entry(self.root), separators=(",", ":"))
 
     def holds_json(self, path: tuple[str, ...]) -> bool:
         """Whether a string column without an entry may be JSON text, judging by a sample of its values."""

@@ -18,6 +18,7 @@ MISFIT: Any = object()
 """The result of converting a value that the column cannot hold."""
 DIGITS = "digits"
 """The unit of a string that holds a number."""
+EXACT_IN_DOUBLE = 2**53
 _LONG_DIGITS = 19
 
 
@@ -87,7 +88,7 @@ def _whole(value: Any) -> Any:
 
 
 def _exact_float(value: int) -> Any:
-    return float(value) if abs(value) <= 2**53 else MISFIT
+    return float(value) if abs(value) <= EXACT_IN_DOUBLE else MISFIT
 
 
 def _text(value: bytes) -> Any:

@@ -28,6 +28,7 @@ from odradek.spark_jobs.compat import _arrow_type
 from odradek.spark_jobs.schemas.apply import NULL, Decode, _with_headers, spark_type
 from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, UnsupportedSchemaError
 from odradek.spark_jobs.schemas.framing import _frames
+from odradek.spark_jobs.tables import _widening as w
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._layout import Column, Layout, layout_of
 from odradek.spark_jobs.tables._partitioning import refusal
@@ -67,7 +68,12 @@ def read_tail(spark: Any, options: ReadOptions, work: list[Any], values: Decodin
     run = run.corrected(plans, widest)
     run = run.corrected(*_fitted(layout, schema, plans, run.accepted))  # only an accepted record adds columns
     rejected = sum(each.values for each in run.reports) - sum(each.size for each in run.accepted)
-    return Tail(run.job.schema, table.with_periods(run.rows.selectExpr("row.*")), rejected)
+    rows, schema = run.rows.selectExpr("row.*"), run.job.schema
+    if siblings := w.new_siblings(layout):
+        if overflows := w.overflows(siblings, rows):
+            raise click.ClickException(f"{overflows[0]}. Run `odradek spark table` first, which names the choices")
+        rows = c.conformed(rows, schema := w.drop(siblings, layout, schema))
+    return Tail(schema, table.with_periods(rows), rejected)
 
 
 class _Plan(NamedTuple):

@@ -150,6 +150,16 @@ def table_rows(records: Any, decoded: str, schema: Any) -> Any:
     )
 
 
+def conformed(rows: Any, schema: Any) -> Any:
+    """Rows in another schema, which may lack fields of theirs, or have other types."""
+    return rows.select(
+        *(
+            _converted(f.col(quoted(to.name)), rows.schema[to.name].dataType, to.dataType).alias(to.name)
+            for to in schema
+        )
+    )
+
+
 def _field(struct: Any, kind: Any, wanted: Any) -> Any:
     found = _by_name(kind).get(wanted.name.lower())
     if found is None or isinstance(found.dataType, t.NullType):

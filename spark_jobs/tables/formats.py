@@ -157,11 +157,19 @@ class Table(ABC):
 
     def partition(self) -> None:
         """Replace a table that has the awaited columns now with a partitioned one. Its rows are only tombstones."""
-        rows = self.read()
-        clauses = self._clauses(self.partitioning, rows.schema, {**self._restated(), _UNPARTITIONED: "false"})
         periods = [f.lit(None).alias(name) for name in self._derived(self.partitioning)]
-        view = "odradek_unpartitioned"
-        self.with_periods(rows.select("*", *periods)).createOrReplaceTempView(view)
+        self._replace(
+            self.with_periods(self.read().select("*", *periods)), self.partitioning, {_UNPARTITIONED: "false"}
+        )
+
+    def widen(self, schema: Any) -> None:
+        """Rewrite all rows with the types of this schema. Neither format can turn a bigint into a double in place."""
+        parts = () if self.awaits_columns() else self.partitioning
+        self._replace(c.conformed(self.read(), schema), parts, {MODE_PROPERTY: self.properties()[MODE_PROPERTY]})
+
+    def _replace(self, rows: Any, parts: Sequence[Part], properties: Mapping[str, str]) -> None:
+        clauses, view = self._clauses(parts, rows.schema, {**self._restated(), **properties}), "odradek_replacement"
+        rows.createOrReplaceTempView(view)
         execute(self._spark, f"REPLACE TABLE {self.name} {clauses} AS SELECT * FROM {view}")
         self._spark.catalog.dropTempView(view)
 

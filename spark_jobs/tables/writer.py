@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import click
@@ -20,9 +20,12 @@ from odradek.spark_jobs.tables._head import Head
 from odradek.spark_jobs.tables._identities import Keyed
 from odradek.spark_jobs.tables._layout import LAYOUT_PROPERTY
 from odradek.spark_jobs.tables._letters import DeadLetterTopic
+from odradek.spark_jobs.tables._memory import expire
 from odradek.spark_jobs.tables._partitioning import check_levels
 from odradek.spark_jobs.tables._progress import NOWHERE, WITNESS, Letters, Note, is_witnessed, locate
+from odradek.spark_jobs.tables._settings import retention_ms
 from odradek.spark_jobs.tables._upsert import BY_KEY
+from odradek.spark_jobs.tables._widening import Consent, with_type
 from odradek.spark_jobs.tables.decoding import Values
 from odradek.spark_jobs.tables.formats import Table, _overtaken, _sound
 from odradek.spark_jobs.tables.sql import _caching
@@ -40,18 +43,19 @@ class BatchWriter:
     path: str
     checkpoint: str
     values: Values
-    upsert: bool
+    keyed: Keyed | None
+    """What identifies the rows of an upsert. None for an append."""
     dead_letters: Mapping[str, str] | None
     """The options of the sink for rejected records. Without them, such a record fails the batch."""
     compact: bool
     expire: bool = False
-    keyed: Keyed | None = None
-    """What identifies the rows of an upsert, unless the bytes of their keys do."""
+    consent: Consent = field(default_factory=Consent)
 
     def resume(self, spark: Any, options: ReadOptions, resume_from: str | None = None) -> Position | None:
         """Before the first batch: find the table's position, and move the checkpoint to it."""
         table, checkpoint = self.open_table(spark), Checkpoint(Files(spark, self.path), self.checkpoint)
-        head, note = locate(spark, table, options, checkpoint.reached(), upsert=self.upsert, resume_from=resume_from)
+        upsert = self.keyed is not None
+        head, note = locate(spark, table, options, checkpoint.reached(), upsert=upsert, resume_from=resume_from)
         if note.text() != table.note():
             _save(table, note, is_resumed=True)
         if note.position is not None:
@@ -77,11 +81,13 @@ class BatchWriter:
                 return {"records": 0, "dead_letters": 0}
             note = _note_before(table, head, previous, end)
             schema, layout = _columns(table)
-            batch = decode_batch(records, self.values, table, schema, cached, upsert=self.upsert, keyed=self.keyed)
+            batch = decode_batch(records, self.values, table, schema, cached, self.keyed, self.consent)
             if batch.failed and self.dead_letters is None:
                 raise _rejection(batch)
             if (batch.properties or batch.schema != schema) and _columns(table) != (schema, layout):
                 raise _overtaken()
+            if batch.widened:
+                head, note = self._widen(table, head, batch, note)
             # Before the letters, so that a repeated batch meets the same columns and rejects the same records.
             rows, head = _make_columns(table, head, batch, note)
             note = self._write_letters(table, head, batch, note, end)
@@ -96,7 +102,7 @@ class BatchWriter:
                 files, rejected = Files(frame.sparkSession, self.path), batch.rejected if batch.failed else None
                 rows, matching, state = self.keyed.resolve(table, files, rows, rejected, state)
             # Even a rejected change event can change a stored row.
-            if self.upsert and (batch.accepted or (self.keyed is not None and not rows.isEmpty())):
+            if self.keyed is not None and (batch.accepted or not rows.isEmpty()):
                 table._commit(head, end, state, lambda: table.upsert(rows, "batch", matching))
             else:
                 ordered = rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3])
@@ -113,9 +119,23 @@ class BatchWriter:
         compacted = table.compact() if self.compact and has_grown else 0
         if self.expire:
             table.expire()
-            if self.keyed is not None:
-                self.keyed.expire(table, Files(table._spark, self.path))
+        if self.expire and self.keyed is not None:
+            head, retention = table.head(), retention_ms(table.properties())
+            if head.position is not None and retention is not None:
+                expire(Files(table._spark, self.path), head.state, retention)
         return compacted
+
+    def _widen(self, table: Table, head: Head, batch: Batch, note: Note) -> tuple[Head, Note]:
+        """Rewrite the table in a commit that keeps its offsets. Returns the new head and note."""
+        stored = table.read()
+        schema = stored.schema
+        for path, kind in batch.widened.items():
+            schema = with_type(schema, path, kind)
+        names = ", ".join(sorted({path[0] for path in batch.widened}))
+        say(f"rewriting the table with wider types in {names}")
+        if self.keyed is not None:
+            note = replace(note, state=self.keyed.widened(Files(table._spark, self.path), stored, schema, note.state))
+        return _replaced(table, head, note, lambda: table.widen(schema)), note
 
     def _write_letters(self, table: Table, head: Head, batch: Batch, note: Note, end: Position) -> Note:
         """Store the open note, then write the batch's dead letters. Returns the note."""
@@ -173,15 +193,21 @@ def _make_columns(table: Table, head: Head, batch: Batch, note: Note) -> tuple[A
         table.add_columns(added)
     if not is_due:
         return table.with_periods(batch.rows), head
+    head = _replaced(table, head, note, table.partition)
+    added_names = table.read().columns[len(batch.schema) :]
+    return table.with_periods(batch.rows.withColumns(dict.fromkeys(added_names, f.lit(None)))), head
+
+
+def _replaced(table: Table, head: Head, note: Note, rewrite: Callable[[], None]) -> Head:
+    """The head after a commit that replaces the table, at the same offsets."""
     position = head.position or note.position
     assert position is not None
     table._check(head)
     with table.marked(position, note.state):
-        table.partition()
+        rewrite()
     if (head := table.head()).position not in (None, position):
         raise _overtaken()
-    added_names = table.read().columns[len(batch.schema) :]
-    return table.with_periods(batch.rows.withColumns(dict.fromkeys(added_names, f.lit(None)))), head
+    return head
 
 
 def _rejection(batch: Batch) -> click.ClickException:

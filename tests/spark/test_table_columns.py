@@ -22,5 +22,5 @@ def test_string_columns_remain_text_or_json(job, kind, cluster, tmp_path):
     run(text, text)
     job.sql(f"ALTER TABLE {sql_name(job, kind, path)} UNSET TBLPROPERTIES ('odradek.columns')")
     run(either, {**text, "format": "date-time"})
-    row = {"items": [{"code": "A7", "any": '"A7"', "code__bigint": None}], "at": at}
+    row = {"items": [{"code": "A7", "any": '"A7"'}], "at": at}
     assert values(read_table(kind, path)) == [row, row]

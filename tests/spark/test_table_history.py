@@ -76,7 +76,7 @@ def test_new_conflicting_and_refused_schemas(job, kind, cluster, tmp_path):
     nested = schemas.register(5, **lines(size="int", SKU="string"))
     refused, reserved = schemas.register(6, country="string", unseen="int"), schemas.register(7, _kafka_schema_id="int")
     good = [
-        wins(code=7, ID=1.5),
+        wins(code=7, ID=1.0),
         old,
         None,
         nested(list=[{"size": 1, "SKU": "c"}], map={"k": {"size": 2, "SKU": "d"}}),

@@ -142,6 +142,7 @@ def play_changes(history, cluster, job, directory):
     topic, dead, path = make_topic(cluster, PARTITIONS), make_topic(cluster, 1), directory / "table"
     plain = table_command(cluster, history.table, path, topic, "--dead-letter-topic", dead, "--no-compact")
     command, chance, names = [*plain, "--debezium"], random.Random(history.seed), set()
+    command += ["--widen-columns" if history.seed % 4 < 2 else "--sibling-columns"]
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
     for each in history.rounds:
         for partition, key, value, headers in each.messages:

@@ -23,7 +23,7 @@ def play(history, cluster, url, job, directory):
     model, sent, chance = Model(history), {}, random.Random(history.seed)
     with SchemaRegistryClient({"url": url}) as client:
         command = table_command(cluster, history.table, path, topic, "--registry", url, "--dead-letter-topic", dead)
-        command += ["--upsert"] * history.upsert + ["--no-compact"] * (chance.random() < 0.8)
+        command += ["--sibling-columns"] + ["--upsert"] * history.upsert + ["--no-compact"] * (chance.random() < 0.8)
         for number, each in enumerate(history.rounds):
             records = [(m.key, *serialized(client, topic, history, m)) for m in each.messages]
             places = _produce(cluster, topic, records, [m.partition for m in each.messages])
