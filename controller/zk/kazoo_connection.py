@@ -122,7 +122,7 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
 
     def _invoke(self, timeout_s: float, request: Any, xid: int | None = None) -> Any:
         """kazoo sends the requests of a handshake by this method."""
-        if self.client._session_id:
+        if not isinstance(request, serialization.Connect) or request.session_id:
             return super()._invoke(timeout_s, request, xid)
         news: ServerNews = self.handler.news
         share_ms = self._session_timeout_ms / self._server_count
@@ -133,7 +133,7 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
         except self.handler.timeout_exception:
             news.handshake_timed_out(limit_ms)
             raise
-        if not self.client._stopped.is_set():  # otherwise it came too late for the caller, who tries again
+        if not self.retry_sleeper.interrupt():  # otherwise it came too late for the caller, who tries again
             news.session_opened()
         return response
 
