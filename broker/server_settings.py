@@ -17,7 +17,7 @@ from odradek.controller.config import ControllerConfig
 from odradek.controller.feature_levels import KAFKA4, TIERED_STORAGE
 from odradek.controller.zk.payloads import BrokerInfo, EndPoint
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
-from odradek.log.config import LogConfig
+from odradek.log.config import BY_MACHINES, LogConfig
 from odradek.log.management.manager import LogManagerSettings
 from odradek.log.producers.producer_state import ProducerStateConfig
 from odradek.network.server.connection_quotas import UNLIMITED
@@ -32,6 +32,7 @@ def log_config(config: KafkaConfig) -> LogConfig:
 
     return replace(
         LogConfig.from_mapping(topic_defaults(config)),
+        min_insync_replicas=config["min.insync.replicas"] if config.is_set("min.insync.replicas") else BY_MACHINES,
         syncs_sole_copy=applies("odradek.default.sync.enable", "log.flush.interval.messages"),
         retains_from_arrival=applies("odradek.default.retention.enable", "log.retention.ms"),
     )

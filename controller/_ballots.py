@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from odradek.controller._eligibility import Ballot, Verdict, barred_of, with_eligibility
-from odradek.controller._quorum import Machines, machines_of, spare
+from odradek.controller._quorum import Machines, default_min_isr, machines_of, settled_machines, spare
 from odradek.controller.zk._registrations import LogEnd, Registration
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState, ReplicaAssignment, _Eligibility
 from odradek.log.topic_partition import TopicPartition
@@ -47,9 +47,12 @@ class Ballots:
         """Of the replicas of partitions without a leader, and of eligible replicas."""
         self.disputed: set[TopicPartition] = set()
         """A follower's report has deposed their last leader."""
-        self.min_isrs: dict[str, int] = {}
+        self.min_isrs: dict[str, int | None] = {}
+        """By topic. None stands for the default, which depends on each partition's machines."""
         self.machine_of: Mapping[int, int] = {}
-        """This has the machine of each broker that a supervisor runs, unless replicas may share machines."""
+        """This has the machine of each broker that a supervisor runs."""
+        self.may_share = False
+        """Whether replicas on one machine count as separate copies in an ISR."""
         self.stalls: dict[int, tuple[int, frozenset[TopicPartition]]] = {}
         """By broker: when it last reported a stalled log directory, and the partitions there."""
         self._opened_ms: dict[TopicPartition, int] = {}
@@ -115,7 +118,7 @@ class Ballots:
             state,
             online,
             reports | dict.fromkeys(barred, Report(doubt=Doubt.LOST)),
-            self.min_isr(partition.topic),
+            self.min_isr(partition),
             is_disputed=partition in self.disputed,
             acknowledged={broker: end for broker, end in stops if end is not None},
             ages_ms={broker: now - self._changed_ms.get(broker, now) for broker in replicas},
@@ -134,7 +137,7 @@ class Ballots:
         """
         if self.is_guarded(partition):
             replicas = self._cluster.replicas(partition)
-            min_isr = len(replicas) if keeps_all else self.min_isr(partition.topic)
+            min_isr = len(replicas) if keeps_all else self.min_isr(partition)
             after = with_eligibility(
                 before, after, replicas, min_isr, self.machines(self._cluster.assignment(partition))
             )
@@ -151,12 +154,16 @@ class Ballots:
                 self.timing.elect_in(wait.wait_ms + 1)
 
     def machines(self, assignment: ReplicaAssignment) -> Machines | None:
-        return machines_of(assignment.replicas, assignment.adding, self.machine_of)
+        return None if self.may_share else machines_of(assignment.replicas, assignment.adding, self.machine_of)
+
+    def settled_machines(self, assignment: ReplicaAssignment) -> int:
+        return settled_machines(assignment.replicas, assignment.adding, self.machine_of)
 
     def can_commit(self, partition: TopicPartition, isr: Collection[int]) -> bool:
         assignment = self._cluster.assignment(partition)
-        return spare(isr, self.min_isr(partition.topic), len(assignment.replicas), self.machines(assignment)) >= 0
+        return spare(isr, self.min_isr(partition), len(assignment.replicas), self.machines(assignment)) >= 0
 
-    def min_isr(self, topic: str) -> int:
+    def min_isr(self, partition: TopicPartition) -> int:
         """Too high a guess is safe: a leader that could commit despite eligible replicas asks to drop them first."""
-        return self.min_isrs.get(topic, 2)
+        known = self.min_isrs.get(partition.topic, 2)
+        return known or default_min_isr(self.settled_machines(self._cluster.assignment(partition)))

@@ -13,6 +13,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
+DEFAULT_REPLICAS = 3
+"""Without `default.replication.factor`, a topic gets a replica on each machine, up to this many."""
+
 
 class Machines(NamedTuple):
     """The machines of an assignment that has siblings."""
@@ -32,6 +35,16 @@ def machines_of(replicas: Collection[int], adding: Collection[int], machine_of: 
     if len(set(settled)) < len(settled):
         most = max(1, len(set(settled)) - 1)
     return Machines(tuple(placed.items()), most)
+
+
+def settled_machines(replicas: Iterable[int], adding: Collection[int], machine_of: Mapping[int, int]) -> int:
+    """Returns the number of machines of an assignment, without the replicas that a reassignment is adding."""
+    return len({machine_of.get(each, each) for each in replicas if each not in adding})
+
+
+def default_min_isr(machines: int) -> int:
+    """Without `min.insync.replicas`, a write needs two replicas if a third machine can restart meanwhile."""
+    return 2 if machines >= DEFAULT_REPLICAS else 1
 
 
 def spanned(members: Iterable[int], machines: Machines | None) -> int:

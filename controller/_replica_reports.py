@@ -26,7 +26,9 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
     if reports is None or broker not in context.brokers or context.brokers[broker].epoch != reports.broker_epoch:
         return
     context.ballots.min_isrs.update(
-        (each.topic, each.min_isr) for each in reports.topics if each.topic in context.topics
+        (each.topic, None if each.is_default else each.min_isr)
+        for each in reports.topics
+        if each.topic in context.topics
     )
     stalled = [TopicPartition(each.topic, each.partition) for each in reports.stalled]
     _remove_from_isr(core, [PartitionReplica(each, broker) for each in take_stalls(core, broker, stalled)])

@@ -83,11 +83,12 @@ class BrokerChanges:
 
     def _read_machines(self) -> None:
         """A supervisor lists its brokers before they register, so no watch is needed."""
-        if not self._core.config.odradek_replicas_share_machines:
-            try:
-                self._core.context.ballots.machine_of = machine_by_broker(read_machines(self._core.zk))
-            except PayloadError as error:
-                logger.error("Brokers on one machine may count as separate copies: %s", error)
+        ballots = self._core.context.ballots
+        ballots.may_share = self._core.config.odradek_replicas_share_machines
+        try:
+            ballots.machine_of = machine_by_broker(read_machines(self._core.zk))
+        except PayloadError as error:
+            logger.error("Brokers on one machine may count as separate copies: %s", error)
 
     def _registrations(self, live: Mapping[int, BrokerInfo]) -> dict[int, Registration]:
         core = self._core

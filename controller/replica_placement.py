@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import cycle, zip_longest
 from typing import Final
 
@@ -130,6 +130,15 @@ def _assign_to_machines(
             replicas.append(next(each for each in turns[machine] if each not in replicas))
             load[machine] += 1
     return assignment
+
+
+def add_absent(
+    assignment: Mapping[int, list[int]], machines: Sequence[Sequence[int]], count: int, chance: Chance
+) -> None:
+    """Give each partition `count` further followers on different `machines`, which take turns, as do their brokers."""
+    turns = cycle([cycle(brokers) for brokers in sorted(machines, key=lambda _: chance.random())])
+    for replicas in assignment.values():
+        replicas.extend(next(next(turns)) for _ in range(count))
 
 
 def alternate_racks(racks: Mapping[int, str]) -> list[int]:

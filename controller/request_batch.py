@@ -86,7 +86,7 @@ class RequestBatch:
     ) -> None:
         """Tell `brokers` the leadership of a partition, and everybody by UpdateMetadata."""
         is_guarded = len(assignment.replicas) == 1 or self._context.ballots.is_guarded(partition)
-        guidance = _guidance(state.eligibility, is_guarded, False, self._context.ballots.machines(assignment))
+        guidance = self._guidance_of(state, assignment, is_guarded=is_guarded)
         for broker in brokers:
             if broker < 0:
                 continue
@@ -116,8 +116,15 @@ class RequestBatch:
 
     def _mark_chosen(self, partition: TopicPartition, state: PartitionState) -> None:
         """After `add_leader_and_isr`: the leader was elected by the reports, so it leads even if it is in doubt."""
-        machines = self._context.ballots.machines(self._context.assignment(partition))
-        self._leader_and_isr[state.leader][partition].unknown_tags = _guidance(state.eligibility, True, True, machines)
+        guidance = self._guidance_of(state, self._context.assignment(partition), is_guarded=True, is_chosen=True)
+        self._leader_and_isr[state.leader][partition].unknown_tags = guidance
+
+    def _guidance_of(
+        self, state: PartitionState, assignment: ReplicaAssignment, *, is_guarded: bool, is_chosen: bool = False
+    ) -> dict[int, bytes] | None:
+        ballots = self._context.ballots
+        count = ballots.settled_machines(assignment) if ballots.may_share else 0
+        return _guidance(state.eligibility, is_guarded, is_chosen, ballots.machines(assignment), count)
 
     def add_stop_replica(self, brokers: Iterable[int], partition: TopicPartition, *, delete: bool) -> None:
         """Tell `brokers` to stop fetching a partition and, with `delete`, to remove its log."""
@@ -195,7 +202,7 @@ class RequestBatch:
 
 @lru_cache(maxsize=256)
 def _guidance(
-    eligibility: _Eligibility, is_guarded: bool, is_chosen: bool, machines: Machines | None
+    eligibility: _Eligibility, is_guarded: bool, is_chosen: bool, machines: Machines | None, settled_machines: int
 ) -> dict[int, bytes] | None:
     """Shared between messages, like the lists below."""
     guidance = Guidance(
@@ -204,6 +211,7 @@ def _guidance(
         has_eligible=bool(eligibility.replicas),
         unclean_epoch=eligibility.unclean_epoch,
         forked_epoch=eligibility.forked_epoch,
+        settled_machines=settled_machines,
     )
     if machines is not None:
         guidance.machines = [machine for _, machine in machines.by_replica]

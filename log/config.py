@@ -11,6 +11,8 @@ from odradek.log.java_values import parse_double, parse_integer, trim
 
 MAX_INT64 = 2**63 - 1
 _TIME_INDEX_ENTRY_BYTES = 12
+BY_MACHINES = 0
+"""As `min_insync_replicas`: nobody has set it, so each partition has the default for its number of machines."""
 _AS_TOTAL_RETENTION = -2
 _DEFAULT_RULES = {"flush.messages": "syncs_sole_copy", "retention.ms": "retains_from_arrival"}
 """The fields that depart from Kafka only while nobody has set a key, by that key."""

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections import Counter
 from functools import partial
 
+from odradek.broker.config.view import Source
 from odradek.broker.requests._access import may_create_topic
 from odradek.broker.requests.controller_only import require_controller
 from odradek.broker.requests.group_checks import may
@@ -83,10 +84,11 @@ def _finish(call: Call[CreateTopicsRequest], topic: CreatableTopic, result: Crea
         result.configs = []
         return
     overrides = {entry.name: entry.value for entry in topic.configs if entry.value is not None}
+    defaults = {each.name: each.value for each in result.configs or ()}
     result.configs = [
         CreatableTopicConfigs(
             name=entry.name,
-            value=entry.value,
+            value=defaults.get(entry.name, entry.value) if entry.source is Source.DEFAULT else entry.value,
             read_only=entry.read_only,
             config_source=entry.source,
             is_sensitive=entry.sensitive,

@@ -84,7 +84,8 @@ def _entries(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResour
         check_topic_name(name)
         if not broker.metadata_cache.contains_topic(name):
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        return broker.config_view.topic_entries(broker.config_admin.stored(TOPIC_RESOURCE, name))
+        entries = broker.config_view.topic_entries(broker.config_admin.stored(TOPIC_RESOURCE, name))
+        return [broker.topic_admin.defaults.of_topic(name, each) for each in entries]
     if resource.resource_type == GROUP_RESOURCE:
         require(call, Operation.DESCRIBE_CONFIGS, ResourceType.GROUP, name)
         if name == "":
@@ -98,7 +99,7 @@ def _entries(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResour
             return broker.config_view.default_broker_entries(broker.config_admin.stored(BROKER_RESOURCE, ""))
         expected = f"expected {broker.broker_id} or empty string"
         broker.config_admin.check_own_broker(name, "Broker", f"Unexpected broker id, {expected}, but received")
-        return broker.config_view.broker_entries()
+        return list(map(broker.topic_admin.defaults.of_broker, broker.config_view.broker_entries()))
     if resource.resource_type == LOGGER_RESOURCE:
         if name == "":
             raise ApiError(ErrorCode.INVALID_REQUEST, "Broker id must not be empty")

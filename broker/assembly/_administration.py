@@ -41,6 +41,7 @@ def start_administration(
     config, zk, zk_admin = context.config, context.zk, context.zk_admin
     topics = make_topic_admin(context, scheduler)
     started.add("topic administration", topics.shutdown)
+    topics.defaults.start(scheduler)
     creation = AutoTopicCreation(config, topics, context.clock, lambda: context.is_controller)
     configs = ConfigAdmin(
         config, passwords, zk, zk_admin, ListenerTrial(security), context.has_kafka4, context.has_tiering

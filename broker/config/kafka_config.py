@@ -17,7 +17,7 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import resolve
 from odradek.network.text_files import TextError, read_text
 
-_OWN_DEFAULTS = ("log.flush.interval.messages", "log.retention.ms")
+_OWN_DEFAULTS = ("log.flush.interval.messages", "log.retention.ms", "min.insync.replicas")
 """Without these keys the broker is safer than Kafka, so setting one is a change even if its value stays."""
 
 

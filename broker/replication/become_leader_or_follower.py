@@ -28,6 +28,7 @@ from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
 from odradek.broker.replication.replica_manager import ReplicaManager
+from odradek.controller._quorum import default_min_isr, settled_machines
 from odradek.log._directory.log_dir import Lane
 from odradek.log.errors import StorageError
 from odradek.log.partition.partition_log import PartitionLog
@@ -187,6 +188,7 @@ class RoleChanges:
                 continue
             errors[(topic_id, tp)] = change if isinstance(change, ErrorCode) else ErrorCode.NONE
             if isinstance(change, _Change):
+                change.partition.default_min_isr = default_min_isr(self._machine_count(state))
                 (leaders if self._leads(change) else followers).append(change)
         self._make_leaders(part, leaders)
         new_followers = self._make_followers(part, followers)
@@ -233,6 +235,14 @@ class RoleChanges:
             finding = events.Finding.REASSIGNED
         guidance = (carried(state, Guidance) or GUARDED) if takes_reports and len(state.replicas) > 1 else UNGUARDED
         return events.Told(state.leader_epoch, guidance, me in state.isr, state.leader == me, finding)
+
+    def _machine_count(self, state: LeaderAndIsrPartitionState) -> int:
+        """Where replicas may share machines, it is 0 unless the controller tells."""
+        guidance = carried(state, Guidance) or GUARDED
+        if self._manager.config.get_bool("odradek.replicas.share.machines"):
+            return guidance.settled_machines
+        machine_of = dict(zip(state.replicas, guidance.machines, strict=False))
+        return guidance.settled_machines or settled_machines(state.replicas, state.adding_replicas, machine_of)
 
     def _leads(self, change: _Change) -> bool:
         partition = change.partition

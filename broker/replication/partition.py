@@ -58,6 +58,7 @@ class Partition:
         "assignment",
         "changes",
         "controller_epoch",
+        "default_min_isr",
         "environment",
         "future_log",
         "isr_state",
@@ -87,6 +88,7 @@ class Partition:
         self.assignment: tuple[int, ...] = ()
         self.adding_replicas: tuple[int, ...] = ()
         self.removing_replicas: tuple[int, ...] = ()
+        self.default_min_isr = 1
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
         self._is_on_one_machine = False
@@ -139,11 +141,15 @@ class Partition:
             return len(self.assignment)
         return len([replica for replica in self.assignment if replica not in self.adding_replicas])
 
+    def min_isr(self, log: PartitionLog) -> int:
+        """`min.insync.replicas`, or the default for this partition's machines."""
+        return log.config.min_insync_replicas or self.default_min_isr
+
     @property
     def effective_min_isr(self) -> int:
         """`min.insync.replicas`, capped by the size of the assignment."""
         assert self.log is not None
-        return min(self.log.config.min_insync_replicas, len(self.remote_replicas) + 1)
+        return min(self.min_isr(self.log), len(self.remote_replicas) + 1)
 
     @property
     def is_under_min_isr(self) -> bool:
@@ -151,7 +157,7 @@ class Partition:
 
     def _spare(self, log: PartitionLog, members: Collection[int]) -> int:
         """Returns how many more `members` there are than a leader needs to commit."""
-        min_isr = log.local.config.min_insync_replicas
+        min_isr = log.local.config.min_insync_replicas or self.default_min_isr
         return spare(members, min_isr, len(self.remote_replicas) + 1, self.replica.state.machines)
 
     @property
@@ -497,7 +503,8 @@ class Partition:
             return True, ErrorCode.NOT_LEADER_OR_FOLLOWER
         if log.high_watermark < required_offset:
             return _NOT_YET
-        if self.replica.state.machines is None and log.local.config.min_insync_replicas <= len(self.isr_state.maximal):
+        min_isr = log.local.config.min_insync_replicas or self.default_min_isr
+        if self.replica.state.machines is None and min_isr <= len(self.isr_state.maximal):
             return _ENOUGH
         with self.lock:
             if self.log is None:

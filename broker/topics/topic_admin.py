@@ -16,11 +16,13 @@ from odradek.broker.config._tiering import refuse_internal
 from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
+from odradek.broker.topics._default_replication import MIN_ISR, DefaultReplication
 from odradek.broker.topics.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics, HasError
+from odradek.controller.zk.payloads import ReplicaAssignment
 from odradek.controller.zk.session import ZkError
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsTopic, CreatePartitionsTopicResult
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicResult
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfigs, CreatableTopicResult
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.chance import Chance
 from odradek.timer.clock import Clock
@@ -141,6 +143,7 @@ class TopicAdmin:
         self._zk_admin = zk_admin
         self._metadata_cache = metadata_cache
         self._purgatory = purgatory
+        self.defaults = DefaultReplication(config, zk_admin, metadata_cache)
 
     @property
     def purgatory(self) -> Purgatory[DelayedOperation]:
@@ -165,7 +168,10 @@ class TopicAdmin:
         respond: Callable[[dict[str, CreatableTopicResult]], None],
         charge: Charge = free,
     ) -> None:
-        """Create topics; `respond` is called when all of them have leaders, or at the timeout."""
+        """Create topics; `respond` is called when all of them have leaders, or at the timeout.
+
+        The `configs` of a result are the defaults that depend on the topic's replicas.
+        """
         create_one = partial(self._create_one, validate_only=validate_only, charge=charge)
 
         def await_leaders(results: _Results, left_ms: int) -> None:
@@ -201,6 +207,7 @@ class TopicAdmin:
                 validate_only=validate_only,
                 charge=charge,
             )
+            min_isr = self.defaults.min_isr_of(ReplicaAssignment(tuple(each)) for each in assignment.values())
         except Exception as error:
             code, message = _failure(error, f"creating topic {name}")
             return CreatableTopicResult(name=name, error_code=code, error_message=message, configs=[])
@@ -210,6 +217,7 @@ class TopicAdmin:
             topic_id=topic_id or ZERO_UUID,
             num_partitions=len(assignment),
             replication_factor=len(next(iter(assignment.values()))),
+            configs=[CreatableTopicConfigs(name=MIN_ISR, value=str(min_isr))],
         )
 
     def create_topic(
@@ -260,10 +268,10 @@ class TopicAdmin:
     def _place(self, name: str, num_partitions: int, replication_factor: int) -> Mapping[int, Sequence[int]]:
         brokers = {broker.id: broker.rack for broker in self._metadata_cache.snapshot.brokers.values()}
         partitions = self._config.get_int("num.partitions") if num_partitions == _DEFAULT else num_partitions
-        default = self._config.get_int("default.replication.factor")
-        factor = default if replication_factor == _DEFAULT else replication_factor
+        absent = self.defaults.absent(brokers) if replication_factor == _DEFAULT else []
+        factor = self.defaults.factor(brokers, absent) if replication_factor == _DEFAULT else replication_factor
         try:
-            return self._zk_admin.place(brokers, partitions, factor)
+            return self._zk_admin.place(brokers, partitions, factor, absent=absent)
         except ApiError:
             # Where brokers are missing in what this one has been told, the topic may be too.
             if self._zk_admin.topic_exists(name):
@@ -290,14 +298,11 @@ class TopicAdmin:
             if topic.assignments is not None:
                 assignments = [entry.broker_ids for entry in topic.assignments]
             try:
+                absent = self.defaults.absent(brokers)
+                add = partial(self._zk_admin.add_partitions, topic.name, topic.count, brokers, assignments)
                 if charge is not free and not validate_only:
-                    added = self._zk_admin.add_partitions(
-                        topic.name, topic.count, brokers, assignments, validate_only=True
-                    )
-                    charge(len(added))
-                self._zk_admin.add_partitions(
-                    topic.name, topic.count, brokers, assignments, validate_only=validate_only
-                )
+                    charge(len(add(validate_only=True, absent=absent)))
+                add(validate_only=validate_only, absent=absent)
             except Exception as error:
                 result.error_code, result.error_message = _failure(error, f"adding partitions to {topic.name}")
             else:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from odradek.controller._full_placement import avoid_full_brokers
-from odradek.controller.replica_placement import assign_replicas
+from odradek.controller.replica_placement import add_absent, assign_replicas
 from odradek.controller.topic_names import can_collide, check_collision, check_topic_name
 from odradek.controller.zk import paths
 from odradek.controller.zk._full_brokers import read_full_brokers
@@ -55,6 +55,15 @@ class AdminZkClient:
         """Whether the topic is marked for deletion or gone. The marker is read first, because it is deleted last."""
         return self._client.topic_marked_for_deletion(topic) or not self._client.topic_exists(topic)
 
+    def assignments(self, topic: str) -> list[ReplicaAssignment]:
+        """Of its partitions; empty for a topic that is gone."""
+        znode = self._client.topic(topic)
+        return [] if znode is None else list(znode.assignment.values())
+
+    def machine_by_broker(self) -> dict[int, int]:
+        """Of the brokers that a supervisor runs."""
+        return machine_by_broker(read_machines(self._client))
+
     def place(
         self,
         brokers: Mapping[int, str | None],
@@ -63,16 +72,21 @@ class AdminZkClient:
         *,
         fixed_start_index: int | None = None,
         first_partition: int = 0,
+        absent: Sequence[Sequence[int]] = (),
     ) -> dict[int, list[int]]:
         """`assign_replicas` with the machines and the full brokers that ZooKeeper lists.
 
-        `brokers` are the live brokers with their racks.
+        `brokers` are the live brokers with their racks. `absent` has the brokers of each machine that is down, and
+        gets the last replicas if the live machines are too few.
         """
-        machines = machine_by_broker(read_machines(self._client))
+        machines = self.machine_by_broker()
+        lacking = replication_factor - len({machines.get(each, each) for each in brokers})
+        if not 0 < lacking <= len(absent):
+            lacking = 0
         assignment = assign_replicas(
             brokers,
             partitions,
-            replication_factor,
+            replication_factor - lacking,
             chance=self._chance,
             fixed_start_index=fixed_start_index,
             first_partition=first_partition,
@@ -81,6 +95,8 @@ class AdminZkClient:
         )
         if full := read_full_brokers(self._client):
             avoid_full_brokers(assignment, brokers, machines, full, self._chance)
+        if lacking:
+            add_absent(assignment, absent, lacking, self._chance)
         return assignment
 
     def validate_new_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str]) -> None:
@@ -135,11 +151,12 @@ class AdminZkClient:
         new_assignment: Sequence[Sequence[int]] | None = None,
         *,
         validate_only: bool = False,
+        absent: Sequence[Sequence[int]] = (),
     ) -> dict[int, list[int]]:
         """Grow a topic to `count` partitions; returns the replicas of the new ones.
 
         `brokers` are the live brokers with their racks. Without `new_assignment` the new partitions are spread on
-        from where partition 0 started.
+        from where partition 0 started. See `place` for `absent`.
         """
         added: dict[int, list[int]] = {}
 
@@ -148,7 +165,7 @@ class AdminZkClient:
             if added and all(znode.assignment.get(n) == ReplicaAssignment(tuple(ids)) for n, ids in added.items()):
                 return znode
             added.clear()
-            added.update(self._added(topic, znode, count, brokers, new_assignment))
+            added.update(self._added(topic, znode, count, brokers, new_assignment, absent))
             new = {number: ReplicaAssignment(tuple(ids)) for number, ids in added.items()}
             return TopicZnode(znode.topic_id, {**znode.assignment, **new})
 
@@ -174,6 +191,7 @@ class AdminZkClient:
         count: int,
         brokers: Mapping[int, str | None],
         new_assignment: Sequence[Sequence[int]] | None,
+        absent: Sequence[Sequence[int]],
     ) -> dict[int, list[int]]:
         if any(entry.being_reassigned for entry in znode.assignment.values()):
             raise ApiError(
@@ -193,7 +211,9 @@ class AdminZkClient:
             raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, f"Partition 0 of topic '{topic}' is missing in ZooKeeper.")
         added = count - current
         if new_assignment is None:
-            return self._spread(first.replicas, brokers, added, current)
+            start = next((index for index, broker in enumerate(sorted(brokers)) if broker >= first.replicas[0]), 0)
+            factor = len(first.replicas)
+            return self.place(brokers, added, factor, fixed_start_index=start, first_partition=current, absent=absent)
         return _check_added(new_assignment, added, current, len(first.replicas), brokers)
 
     def delete_topic(self, topic: str) -> None:
@@ -201,13 +221,6 @@ class AdminZkClient:
         if not self._client.topic_exists(topic):
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Topic '{topic}' to delete does not exist.")
         self._client.create_delete_topic(topic)
-
-    def _spread(
-        self, first_replicas: Sequence[int], brokers: Mapping[int, str | None], added: int, current: int
-    ) -> dict[int, list[int]]:
-        ids = sorted(brokers)
-        start = next((index for index, broker in enumerate(ids) if broker >= first_replicas[0]), 0)
-        return self.place(brokers, added, len(first_replicas), fixed_start_index=start, first_partition=current)
 
     # -- configs -----------------------------------------------------------------------------------------------------
 

@@ -93,6 +93,8 @@ class Guidance(Message, flexible=0):
     """No deleted record has a later leader epoch than this."""
     machines: list[int] = array(int32, tag=3)
     """This has the machine of each replica, in the order of the assignment. It is empty unless two share one."""
+    settled_machines: int = int32(tag=4)
+    """With `odradek.replicas.share.machines`, in place of `machines`: their number, without replicas being added."""
 
     def __hash__(self) -> int:  # type: ignore[override]
         """It is part of a replica's state, and is not changed there."""
@@ -138,6 +140,13 @@ class Report(Struct):
 class TopicMinIsr(Struct):
     topic: str = string()
     min_isr: int = int32()
+    is_default: bool = boolean(tag=0)
+    """Each partition has the default for its machines. `min_isr` is then 1, for a controller that does not know it."""
+
+    @classmethod
+    def of(cls, topic: str, configured: int) -> TopicMinIsr:
+        """`configured` is 0 for the default."""
+        return cls(topic=topic, min_isr=configured or 1, is_default=not configured)
 
 
 class StalledReplica(Struct):

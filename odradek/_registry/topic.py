@@ -10,7 +10,7 @@ from odradek.client._fetcher import Fetcher, FetchError, FetchSettings, Partitio
 from odradek.client._machines import machine_count
 from odradek.client._offsets import EARLIEST, LATEST, find_offsets
 from odradek.client._routing import is_retriable
-from odradek.client._topics import NOT_YET, create_topic, described_topics
+from odradek.client._topics import BROKER_DEFAULT, NOT_YET, create_topic, default_replicas, described_topics
 from odradek.client.batches import reading
 from odradek.client.errors import CommandError
 from odradek.log.config import MAX_INT64
@@ -57,13 +57,16 @@ class SchemasTopic:
         client, name = self.client, self.partition.topic
         known = described_topics(client, client.clock, [name], client.request_timeout_ms).get(name)
         if known is None or known.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            replicas = replication_factor or min(_REPLICAS, machine_count(client))
+            asked = replicas = replication_factor or min(_REPLICAS, machine_count(client))
+            # Only the brokers' default can place a replica on a machine that is down.
+            if not replication_factor and replicas < (default := default_replicas(client, name)) <= _REPLICAS:
+                asked, replicas = BROKER_DEFAULT, default
             configs = {
                 "cleanup.policy": "compact",
                 "min.insync.replicas": str(replicas // 2 + 1 if replicas > 2 else 1),
                 "unclean.leader.election.enable": "false",
             }
-            create_topic(client, name, 1, replicas, configs.items(), exist_ok=True)
+            create_topic(client, name, 1, asked, configs.items(), exist_ok=True)
         found = self._once_known(lambda: client.topic(name, refresh=True))
         if len(found.partitions) != 1:
             raise CommandError(f"{name} has {len(found.partitions)} partitions, and a registry's topic must have one")

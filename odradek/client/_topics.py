@@ -57,6 +57,15 @@ def create_topic(
     return not code
 
 
+def default_replicas(client: ClusterClient, name: str) -> int:
+    """The replication factor that the brokers would give a new topic of this name; -1 if they do not tell."""
+    from odradek.network.protocol.messages import create_topics as messages
+
+    topic = messages.CreatableTopic(name=name, num_partitions=1, replication_factor=BROKER_DEFAULT)
+    (result,) = client.call_controller(messages.CreateTopicsRequest(topics=[topic], validate_only=True)).topics
+    return BROKER_DEFAULT if result.error_code else int(result.replication_factor)
+
+
 def partition_count(client: ClusterClient, clock: Clock, topic: str, timeout_ms: int) -> int:
     """Count the partitions of a topic, which the brokers create if auto.create.topics.enable allows it.
 

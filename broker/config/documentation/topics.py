@@ -47,7 +47,7 @@ TOPIC: dict[str, str] = {
     "compacted, from 0 to 1.",
     "min.compaction.lag.ms": "Minimum time that a record remains uncompacted, in ms.",
     "min.insync.replicas": "Minimum number of in-sync replicas for a write with acks=all. With fewer, the write is "
-    "rejected.",
+    "rejected. Unless it is set, a partition on three or more machines needs two.",
     "preallocate": "Whether a new segment file is preallocated at its full size.",
     "remote.log.copy.disable": "With tiered storage, whether copying segments to remote storage is disabled.",
     "remote.log.delete.on.disable": "With tiered storage, whether remote segments are deleted when "

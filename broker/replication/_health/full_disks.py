@@ -256,7 +256,7 @@ def _others(partition: Partition, log: PartitionLog, *, from_offset: int = -1) -
 
 
 def _suffice(partition: Partition, log: PartitionLog, members: set[int]) -> bool:
-    min_isr, machines = log.config.min_insync_replicas, partition.replica.state.machines
+    min_isr, machines = partition.min_isr(log), partition.replica.state.machines
     return spare(members, min_isr, len(partition.assignment), machines) >= 0
 
 

@@ -59,7 +59,7 @@ def reports_of(broker_epoch: int, asked: Iterable[Partition]) -> Reports:
         if must_describe_log(state):
             with partition.lock:
                 reports.replicas.append(_report(partition))
-    reports.topics = [TopicMinIsr(topic=topic, min_isr=count) for topic, count in min_isrs.items()]
+    reports.topics = [TopicMinIsr.of(topic, count) for topic, count in min_isrs.items()]
     return reports
 
 

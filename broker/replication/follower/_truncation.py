@@ -83,7 +83,7 @@ class Truncation:
         tp, end, own = partition.topic_partition, log.log_end_offset, partition.replica.state
         count = end - max(offset, log.log_start_offset)
         is_unclean = own.guidance.unclean_epoch > (log.leader_epoch_cache.epoch_at(offset) or 0)
-        is_proven = own.guidance.is_guarded and log.config.min_insync_replicas > 1
+        is_proven = own.guidance.is_guarded and partition.min_isr(log) > 1
         salvages = count > 0 and (is_unclean or (own.doubt is not Doubt.NONE and not is_proven))
         is_exposed = offset < partition.replica.acknowledged.exposed_end
         if count > 0 and is_exposed:

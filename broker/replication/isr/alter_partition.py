@@ -120,9 +120,9 @@ class AlterPartitionManager:
             topic.partitions.append(partition_data(tp.partition, item.proposal, version))
         epoch = self._broker_epoch()
         request = AlterPartitionRequest(broker_id=self._broker_id, broker_epoch=epoch, topics=list(topics.values()))
-        min_isrs = {tp.topic: item.proposal._min_isr for tp, item in items.items() if item.proposal._min_isr}
+        min_isrs = {tp.topic: it for tp, item in items.items() if (it := item.proposal._min_isr) is not None}
         if min_isrs:
-            told = [TopicMinIsr(topic=topic, min_isr=count) for topic, count in min_isrs.items()]
+            told = [TopicMinIsr.of(topic, count) for topic, count in min_isrs.items()]
             request.unknown_tags = tags_of(Reports(broker_epoch=epoch, topics=told))
         return request
 

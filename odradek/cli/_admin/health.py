@@ -8,11 +8,12 @@ replica (-2), which need not go to the leader.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import IntEnum
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
+from odradek.broker.config.view import Source
 from odradek.cli._replicas.log_dirs import directories_of, held_back_on
 from odradek.cli._replicas.reassignments import Ongoing, ongoing
 from odradek.client._configs import describe_configs
@@ -21,7 +22,8 @@ from odradek.client._machines import Machines, ask_machines
 from odradek.client._offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client._waits import summary, waits
 from odradek.client.errors import CommandError
-from odradek.controller._quorum import machines_of, spare
+from odradek.controller._quorum import default_min_isr, machines_of, spare
+from odradek.log.config import BY_MACHINES
 from odradek.log.files._salvaged import committed_in
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
@@ -198,8 +200,10 @@ class Picture:
         }
         found = []
         for tp, each in self.partitions.items():
-            machines = machines_of(each.replicas, self._running[tp].adding if tp in self._running else (), machine_of)
-            if spare(each.isr, self.min_isr.get(tp.topic, 1), len(each.replicas), machines) < 0:
+            adding, min_isr = self._running[tp].adding if tp in self._running else (), self.min_isr.get(tp.topic, 1)
+            if min_isr == BY_MACHINES:
+                min_isr = default_min_isr(len({self._machines.of(it) for it in each.replicas if it not in adding}))
+            if spare(each.isr, min_isr, len(each.replicas), machines_of(each.replicas, adding, machine_of)) < 0:
                 found.append(tp)
         return found
 
@@ -431,11 +435,14 @@ def _skew(picture: Picture) -> int:
 
 
 def _min_isr(client: ClusterClient, topics: list[str]) -> dict[str, int]:
-    found: Mapping[str, int] = {}
+    """A default above Kafka's holds only for those of the topic's partitions that are on enough machines."""
+    found = {}
     for first in range(0, len(topics), _AT_ONCE):
         results = describe_configs(client, TOPIC_RESOURCE, topics[first : first + _AT_ONCE], ["min.insync.replicas"])
-        found = {**found, **{each.resource_name: int(entry.value) for each in results for entry in each.configs}}
-    return dict(found)
+        for name, entry in ((each.resource_name, entry) for each in results for entry in each.configs):
+            is_raised = entry.config_source == Source.DEFAULT and entry.value != "1"
+            found[name] = BY_MACHINES if is_raised else int(entry.value)
+    return found
 
 
 def _disks(client: ClusterClient, broker: int) -> list[Disk]:
