@@ -12,6 +12,11 @@ from typing import Any
 _STEP = re.compile(r'\.?(?P<name>[^\s.\[\]"=!<>~]+)|\.?\[(?:(?P<index>[0-9]+|\*)|(?P<quoted>"(?:[^"\\]|\\.)*"))\]')
 _CONDITION = re.compile(r"\s*(==|=|!=|<=|>=|<|>|~)\s*(.+?)\s*", re.DOTALL)
 _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
+_LOOSE_NUMBER = re.compile(r"[+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?")
+_AMOUNT = re.compile(
+    r"[+-]?[$€£¥₹]?\s?[+-]?(?:[0-9]+(?:[.,_' ][0-9]{3})*(?:[.,][0-9]+)?|[.,][0-9]+)\s?(?:[$€£¥₹%kM]|[A-Z]{3})?"
+)
+"""A number as people write it: with separators, a decimal comma or a unit."""
 _ORDERS: dict[str, Callable[[Any, Any], bool]] = {
     "<": operator.lt,
     "<=": operator.le,
@@ -55,11 +60,19 @@ class JsonFilter:
         if condition and not is_quoted:
             _refuse_other_syntax(condition)
         self._text = _string(operand) if is_quoted else operand
-        self._number = None if is_quoted else _decimal(operand)
+        self._number = None if is_quoted else _decimal(operand, _LOOSE_NUMBER)
         self._is_literal = not is_quoted and operand in _LITERALS
+        is_text = not is_quoted and not self._is_literal and self._number is None and self._operator != "~"
+        self._is_amount = is_text and bool(_AMOUNT.fullmatch(operand))
+        self._orders_text = is_text and self._operator in _ORDERS
+        if self._is_amount and self._orders_text:
+            raise self._no_number()
 
     def matches(self, text: str) -> bool:
-        """Whether the text is JSON in which some value at the path meets the condition."""
+        """Whether the text is JSON in which some value at the path meets the condition.
+
+        Raises ValueError if that value is a number, and the operand was probably meant as one.
+        """
         try:
             values = [_DECODER.decode(text.removeprefix("\ufeff"))]
         except (ValueError, RecursionError):
@@ -84,11 +97,21 @@ class JsonFilter:
             return (value, _LITERALS[self._text]) if value is None or isinstance(value, bool) else None
         if not isinstance(value, str):
             return None
-        if self._number is not None:
-            # Also a string: Protobuf's 64-bit integers and decimals are strings in JSON.
-            number = _decimal(value)
+        # Also a string: Protobuf's 64-bit integers and decimals are strings in JSON.
+        number, is_number = _decimal(value), isinstance(value, _Number)
+        if (self._is_amount and number is not None) or (self._orders_text and is_number):
+            raise self._no_number()
+        # Among strings, 01067 is a postcode, which 1067 does not equal.
+        if self._number is not None and (is_number or _NUMBER.fullmatch(self._text) or self._operator in _ORDERS):
+            number = number if _NUMBER.fullmatch(self._text) else _decimal(value, _LOOSE_NUMBER)
             return None if number is None else (number, self._number)
-        return None if isinstance(value, _Number) else (value, self._text)
+        return None if is_number else (value, self._text)
+
+    def _no_number(self) -> ValueError:
+        return ValueError(
+            f"The JSON field filter cannot compare numbers with {self._text}. Write a number as 1234.5, without a unit "
+            "or commas. To search for text, put it in double quotes."
+        )
 
 
 def _refuse_other_syntax(condition: re.Match[str]) -> None:
@@ -119,8 +142,8 @@ def _string(quoted: str) -> str:
         raise ValueError(f"{quoted} in the JSON field filter is not a valid JSON string.") from None
 
 
-def _decimal(text: str) -> Decimal | None:
+def _decimal(text: str, form: re.Pattern[str] = _NUMBER) -> Decimal | None:
     try:
-        return Decimal(text) if _NUMBER.fullmatch(text) else None
+        return Decimal(text) if form.fullmatch(text) else None
     except InvalidOperation:  # an exponent of more than 18 digits
         return None

@@ -227,7 +227,10 @@ def _matches(record: Record, wish: _Wish) -> bool:
         return wish.field is None
     if (text := wish.value.with_headers(record.headers).json_text(record.value)) is None:
         raise NotSearchable
-    return wish.field.matches(text)
+    try:
+        return wish.field.matches(text)
+    except ValueError as error:
+        raise refused(str(error)) from None
 
 
 def _row(found: _Found, wish: _Wish) -> dict[str, Any]:

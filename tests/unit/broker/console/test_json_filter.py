@@ -82,3 +82,28 @@ def test_the_syntax_of_other_query_languages_is_not_taken_for_text(operator, ope
 @pytest.mark.parametrize("operand", ["Tom and Jerry", "O'Brien", "'t Hooft", "<b>", "YQ==", "a=1&b=2"])
 def test_plain_text_needs_no_quotes(operand):
     assert JsonFilter(f"a = {operand}").matches(f'{{"a": "{operand}"}}')
+
+
+@pytest.mark.parametrize("text", ["price > .05", "price = .1", "one = +1", "one = 01", "one >= 1.", "long > .5"])
+def test_a_number_needs_no_strict_form(text):
+    assert JsonFilter(text).matches(VALUE)
+
+
+@pytest.mark.parametrize("text", ["one > 999,5", "one = 1,000", "one != $1", "long = 5 EUR", "one < abc", "who < 5%"])
+def test_a_number_is_not_compared_with_text(text):
+    with pytest.raises(ValueError, match="cannot compare numbers"):
+        JsonFilter(text).matches(VALUE)
+
+
+@pytest.mark.parametrize(
+    ("text", "value", "matches"),
+    [
+        ("= $999", "$999", True),
+        ("= 01067", "01067", True),
+        ("= 01067", "1067", False),
+        ("> 2026-01-31", "2026-02-01", True),
+        (">= 1.2.3", "1.2.4", True),
+    ],
+)
+def test_text_with_digits_remains_text(text, value, matches):
+    assert JsonFilter(f"a {text}").matches(f'{{"a": "{value}"}}') == matches
