@@ -72,11 +72,17 @@ def is_loopback(peer: str) -> bool:
     return address is not None and address.is_loopback
 
 
+def is_https(request: HttpRequest) -> bool:
+    """Whether a POST comes from a page that a proxy serves with TLS."""
+    return request.headers.get("origin", "").startswith("https://")
+
+
 def check_post(request: HttpRequest, token: str) -> None:
     """Whether a request that changes something, or takes long, comes from our own page. Raises `Problem`."""
-    origin = request.headers.get("origin")
-    site = request.headers.get("sec-fetch-site", "same-origin")
-    foreign = origin is not None and origin.partition("://")[2] != request.headers.get("host", "")
+    origin, site = request.headers.get("origin"), request.headers.get("sec-fetch-site")
+    # A TLS proxy may rewrite the Host header. Over HTTPS, a browser says itself whether the origin is the same.
+    is_vouched = site is not None and is_https(request)
+    foreign = origin is not None and not is_vouched and origin.partition("://")[2] != request.headers.get("host", "")
     given = request.headers.get(TOKEN_HEADER, "")
-    if foreign or site != "same-origin" or not hmac.compare_digest(given.encode(), token.encode()):
+    if foreign or site not in (None, "same-origin") or not hmac.compare_digest(given.encode(), token.encode()):
         raise Problem(HTTPStatus.FORBIDDEN, "token", "The page has expired or comes from another site: reload it.")

@@ -10,16 +10,17 @@ from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.console.access import SAFE_HEADERS, Doorkeeper, Problem, check_post
+from odradek.broker.console.access import SAFE_HEADERS, Doorkeeper, Problem, check_post, is_https
 from odradek.broker.console.api import acls, brokers, consumers, groups, quotas, topics, transactions
 from odradek.broker.console.api.question import Question
+from odradek.broker.console.api.words import problem_of
 from odradek.broker.console.sessions import Failures, Session, Sessions, cookie_name, cookie_of, set_cookie
 from odradek.broker.console.static_files import StaticFiles
 from odradek.broker.http.messages import JSON, HttpRequest, HttpResponse, text_response
 from odradek.client.errors import CommandError
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.client.connection_pool import UnsupportedVersion
-from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.network.protocol.errors import ApiError, ProtocolError
 
 if TYPE_CHECKING:
     from odradek.broker.console.calls import Calls
@@ -146,12 +147,11 @@ class Console:
             text = "Your user name or password is no longer accepted: log in again."
             raise Problem(HTTPStatus.UNAUTHORIZED, "login", text) from None
         except (ConnectionFailed, OSError) as error:
-            raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", str(error)) from None
+            raise _unavailable(error) from None
         except CommandError as error:
             raise Problem(HTTPStatus.CONFLICT, "refused", str(error)) from None
         except ApiError as error:
-            status = HTTPStatus.FORBIDDEN if error.code in _FORBIDDEN else HTTPStatus.CONFLICT
-            raise Problem(status, error.code.name, error.message or error.code.message) from None
+            raise problem_of(error.code, error.message) from None
         except (UnsupportedVersion, ProtocolError) as error:
             raise Problem(HTTPStatus.BAD_GATEWAY, "protocol", str(error)) from None
 
@@ -211,7 +211,8 @@ class Console:
             logger.info("a login to the console from %s has failed", request.peer)
             raise Problem(HTTPStatus.UNAUTHORIZED, "credentials", "Incorrect user name or password.")
         self._sessions.end(_session_id(request))
-        cookie = set_cookie(_cookie_name(request), self._sessions.open(user, candidates[credential], credential))
+        session_id = self._sessions.open(user, candidates[credential], credential)
+        cookie = set_cookie(_cookie_name(request), session_id, is_secure=is_https(request))
         return _json(HTTPStatus.OK, {"in": True}, {"set-cookie": cookie})
 
     async def _logged_in(self, candidates: Mapping[Credential, ClusterClient]) -> Credential | None:
@@ -224,7 +225,7 @@ class Console:
                     found = credential
                     return credential
         except (ConnectionFailed, OSError, ApiError) as error:
-            raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", str(error)) from None
+            raise _unavailable(error) from None
         finally:
             for credential, client in candidates.items():
                 if credential != found:
@@ -237,14 +238,8 @@ class Console:
         return _json(HTTPStatus.OK, {"in": False}, {"set-cookie": set_cookie(_cookie_name(request), "")})
 
 
-_FORBIDDEN = frozenset(
-    {
-        ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-        ErrorCode.GROUP_AUTHORIZATION_FAILED,
-        ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
-        ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-    }
-)
+def _unavailable(error: Exception) -> Problem:
+    return Problem(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", f"The cluster does not respond: {error}")
 
 
 def _cookie_name(request: HttpRequest) -> str:

@@ -154,10 +154,10 @@ def cookie_of(header: str, wanted: str) -> str:
     return ""
 
 
-def set_cookie(name: str, value: str) -> str:
+def set_cookie(name: str, value: str, *, is_secure: bool = False) -> str:
     """A Set-Cookie header; with an empty value the browser forgets the cookie."""
     end = "; Max-Age=0" if not value else ""
-    return f"{name}={value}; Path=/console; HttpOnly; SameSite=Strict{end}"
+    return f"{name}={value}; Path=/console; HttpOnly; SameSite=Strict{'; Secure' if is_secure else ''}{end}"
 
 
 def _digest(session_id: str) -> bytes:

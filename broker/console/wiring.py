@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.console.access import Doorkeeper
 from odradek.broker.console.api.changes import CHANGES
+from odradek.broker.console.api.once import Once
 from odradek.broker.console.api.produce import MAX_RECORD_BYTES, RecordProducer
 from odradek.broker.console.calls import Calls
 from odradek.broker.console.clients import Clients
@@ -84,8 +85,10 @@ def make_console(parts: Parts) -> Console:
     browser = RecordBrowser(context.clock, schemas, budget, registry.refusals if registry and has_authorizer else None)
     posts: dict[str, Reader] = {"records": browser.browse, "export-records": originals.export}
     if writes:
-        posts |= {**CHANGES, "produce-record": producer.produce, "resend-record": originals.resend}
-        posts |= parts._fault_changes()
+        changes = {**CHANGES, "produce-record": producer.produce, "resend-record": originals.resend}
+        once = Once()
+        posts |= {name: once.only(make) for name, make in (changes | parts._fault_changes()).items()}
+        posts["produce-ticket"] = producer.ticket
     console = Console(
         Doorkeeper(config.get_str("odradek.console.access"), hosts),
         Clients(config, context.clock, parts.client_endpoints),

@@ -20,11 +20,10 @@ BROKERS = 3
 def running_console(directory: Path, zookeeper: str, more: Mapping[str, str] | None = None) -> Iterator[Cluster]:
     """Three brokers with a console each; that of broker 0 may change things."""
     ports = free_ports(BROKERS)
-    peers = ",".join(f"{number}=http://{HOST}:{port}/console/" for number, port in enumerate(ports))
     own = {number: {"odradek.http.port": str(port)} for number, port in enumerate(ports)}
     own[0]["odradek.console.write"] = "true"
     settings = {
-        "odradek.console.peers": peers,
+        "odradek.console.peers": _peers(ports),
         "offsets.topic.num.partitions": "3",
         "transaction.state.log.num.partitions": "3",
         "zookeeper.session.timeout.ms": "6000",
@@ -33,6 +32,26 @@ def running_console(directory: Path, zookeeper: str, more: Mapping[str, str] | N
     with running_cluster(["odradek"] * BROKERS, directory, zookeeper, settings, own) as made:
         fill(made)
         yield made
+
+
+@contextmanager
+def fresh_console(directory: Path, zookeeper: str, more: Mapping[str, str] | None = None) -> Iterator[Cluster]:
+    """Two brokers without topics, whose consoles may change things."""
+    ports = free_ports(2)
+    settings = {
+        "odradek.console.peers": _peers(ports),
+        "odradek.console.write": "true",
+        "offsets.topic.num.partitions": "3",
+        "transaction.state.log.num.partitions": "1",
+        **(more or {}),
+    }
+    own = {number: {"odradek.http.port": str(port)} for number, port in enumerate(ports)}
+    with running_cluster(["odradek"] * 2, directory, zookeeper, settings, own) as made:
+        yield made
+
+
+def _peers(ports: list[int]) -> str:
+    return ",".join(f"{number}=http://{HOST}:{port}/console/" for number, port in enumerate(ports))
 
 
 def console_of(cluster: Cluster, broker: int = 0) -> str:

@@ -54,6 +54,7 @@ class Visit:
         console: str,
         size: tuple[int, int] = LAPTOP,
         scheme: Literal["light", "dark"] = "light",
+        zone: str = "Europe/Berlin",
     ) -> Iterator[Visit]:
         """In a context of its own, without cookies; afterwards there must have been no fault."""
         width, height = size
@@ -63,7 +64,8 @@ class Visit:
             reduced_motion="reduce",
             has_touch=size == PHONE,
             locale="en-GB",
-            timezone_id="Europe/Berlin",
+            timezone_id=zone,
+            ignore_https_errors=console.startswith("https:"),
         )
         try:
             visit = cls(context.new_page(), console)

@@ -5,17 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
-from odradek.broker.console.api.question import Question, cluster_refused, refused
+from odradek.broker.console.api.internal import refuse_internal
+from odradek.broker.console.api.question import Question, cluster_refused, outcome_unknown, refused
+from odradek.broker.console.api.resets import reset_offsets
+from odradek.broker.console.api.topics import visible_topic
+from odradek.broker.console.api.words import told
 from odradek.client._configs import alter_configs
 from odradek.client._topics import create_topic as create
-from odradek.client.errors import CommandError
-from odradek.client.group_offsets import Target, commit_offsets, committed_offsets, new_offsets
-from odradek.client.group_view import view
-from odradek.client.share_offsets import progress_of, set_start_offsets, start_offsets
-from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
-from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -31,11 +30,9 @@ if TYPE_CHECKING:
 TIMEOUT_MS = 5_000
 MAX_CONFIGS = 50
 MAX_PARTITIONS = 10_000
-_TARGETS = ("to_earliest", "to_latest", "to_offset", "to_datetime", "shift_by")
 _ALL = -1
 _REASONS: dict[int, str] = {
     ErrorCode.POLICY_VIOLATION: "Records can be deleted only if the topic's cleanup.policy includes delete.",
-    ErrorCode.NON_EMPTY_GROUP: "The group has members: stop its consumers before you delete it.",
 }
 
 
@@ -45,10 +42,19 @@ def create_topic(client: ClusterClient, question: Question) -> Any:
     partitions = question.number("partitions", -1, low=-1, high=MAX_PARTITIONS)
     replicas = question.number("replicas", -1, low=-1, high=32_767)
     configs = [(key, str(value)) for key, value in question.map("configs", MAX_CONFIGS).items()]
-    try:
-        create(client, name, partitions, replicas, configs, timeout_ms=TIMEOUT_MS)
-    except ApiError as error:
-        _check(error.code, error.message)
+    create(client, name, partitions, replicas, configs, timeout_ms=TIMEOUT_MS)
+    return {}
+
+
+def add_partitions(client: ClusterClient, question: Question) -> Any:
+    """Grow a topic to a number of partitions."""
+    name = question.text("topic")
+    refuse_internal(name, "add partitions to")
+    count = question.number("partitions", low=1, high=MAX_PARTITIONS)
+    grown = CreatePartitionsTopic(name=name, count=count, assignments=None)
+    request = CreatePartitionsRequest(topics=[grown], timeout_ms=TIMEOUT_MS, validate_only=False)
+    (result,) = client.call_controller(request).results
+    _check(result.error_code, result.error_message)
     return {}
 
 
@@ -86,24 +92,23 @@ def empty_topic(client: ClusterClient, question: Question) -> Any:
     """The records of all partitions, with one request for each leader; the topic's name is given twice."""
     name = question.text("topic")
     _confirmed(question, name)
-    partitions = _described(client, name).partitions
+    partitions = visible_topic(client, name)[1].partitions
     by_leader: dict[int, list[int]] = {}
     for number, partition in partitions.items():
         by_leader.setdefault(partition.leader, []).append(number)
-    failures = dict.fromkeys(by_leader.pop(-1, ()), _told(ErrorCode.LEADER_NOT_AVAILABLE, "It has no leader."))
+    codes: dict[int, int] = dict.fromkeys(by_leader.pop(-1, ()), ErrorCode.LEADER_NOT_AVAILABLE)
     for numbers in by_leader.values():
         try:
             results = _delete_before(client, name, numbers, _ALL)
         except (ApiError, OSError) as error:
-            failures |= dict.fromkeys(numbers, str(error))
+            codes |= dict.fromkeys(numbers, error.code if isinstance(error, ApiError) else ErrorCode.REQUEST_TIMED_OUT)
         else:
-            codes = {each.partition_index: each.error_code for each in results if each.error_code}
-            failures |= {number: _told(code, _REASONS.get(code)) for number, code in codes.items()}
-    if failures:
-        emptied, first = len(partitions) - len(failures), min(failures)
-        raise cluster_refused(
-            f"Emptied {emptied} of {len(partitions)} partitions. Partition {first}: {failures[first]}"
-        )
+            codes |= {each.partition_index: each.error_code for each in results if each.error_code}
+    if codes:
+        first, code = min(codes.items())
+        text = f"Emptied {len(partitions) - len(codes)} of {len(partitions)} partitions."
+        text += f" Partition {first}: {told(code, _REASONS.get(code))}"
+        raise outcome_unknown(text) if ErrorCode.REQUEST_TIMED_OUT in codes.values() else cluster_refused(text)
     return {}
 
 
@@ -123,62 +128,24 @@ def delete_group(client: ClusterClient, question: Question) -> Any:
     """A group without members, of any type, and its offsets; its name is given twice."""
     group = question.text("group")
     _confirmed(question, group)
-    try:
-        (result,) = client.call_coordinator(group, GROUP_COORDINATOR, DeleteGroupsRequest(groups_names=[group])).results
-    except ApiError as error:
-        raise cluster_refused(_told(error.code, None)) from None
-    _check(result.error_code, _REASONS.get(result.error_code))
+    (result,) = client.call_coordinator(group, GROUP_COORDINATOR, DeleteGroupsRequest(groups_names=[group])).results
+    _check(result.error_code, None)
     return {}
-
-
-def reset_offsets(client: ClusterClient, question: Question) -> Any:
-    """Where a group without members goes on in one topic; `execute` 0 only says where that would be."""
-    group, topic = question.text("group"), question.text("topic")
-    target = Target(question.one_of("target", _TARGETS), question.number("value", 0, low=-(2**63)))
-    found = view(client, group)
-    if found.state not in ("Empty", "Dead"):
-        raise cluster_refused(f"The group is {found.state}: stop its consumers before you reset its offsets.")
-    partitions = [TopicPartition(topic, number) for number in _described(client, topic).partitions]
-    execute = question.number("execute", 0, high=1)
-    try:
-        committed = start_offsets(progress_of(client, group)) if found.is_share else committed_offsets(client, group)
-        if target.kind == "shift_by":
-            partitions = [tp for tp in partitions if tp in committed]
-        offsets = new_offsets(client, partitions, committed, target)
-        if execute and found.is_share:
-            set_start_offsets(client, group, offsets)
-    except CommandError as error:
-        raise cluster_refused(str(error)) from None
-    if execute and not found.is_share:
-        for code in commit_offsets(client, group, offsets):
-            _check(code, None)
-    return {"offsets": [[tp.partition, committed.get(tp), offset] for tp, offset in sorted(offsets.items())]}
-
-
-def _described(client: ClusterClient, topic: str) -> TopicMetadata:
-    known = client.metadata([topic]).topics.get(topic)
-    if known is None or known.error is not ErrorCode.NONE:
-        raise cluster_refused("The topic does not exist, or you are not authorized to describe it.")
-    return known
 
 
 def _confirmed(question: Question, name: str) -> None:
     if question.text("confirm", "") != name:
-        raise refused("the confirmation does not match the name; repeat the name to confirm")
+        raise refused("The confirmation does not match the name: repeat the name to confirm.")
 
 
 def _check(code: int, message: str | None) -> None:
     if code:
-        raise cluster_refused(_told(code, message))
-
-
-def _told(code: int, message: str | None) -> str:
-    error = ErrorCode.of(code)
-    return f"{message or error.message} ({error.name})"
+        raise ApiError(ErrorCode.of(code), message)
 
 
 CHANGES: dict[str, Reader] = {
     "create-topic": create_topic,
+    "add-partitions": add_partitions,
     "delete-topic": delete_topic,
     "alter-config": alter_config,
     "delete-records": delete_records,

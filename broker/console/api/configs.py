@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from odradek.broker.config.view import Source
+from odradek.broker.console.api.words import told
 from odradek.client._configs import describe_configs
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ApiError
 
 SOURCES = {
     Source.TOPIC: "topic",
@@ -30,7 +31,7 @@ def configs(client: ClusterClient, kind: int, name: str) -> Any:
     except (ConnectionFailed, ApiError) as error:
         return str(error)
     if result.error_code:
-        return result.error_message or ErrorCode.of(result.error_code).message
+        return told(result.error_code, result.error_message)
     return [
         {
             "name": each.name,

@@ -11,16 +11,20 @@ from typing import Any
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import EARLIEST, LATEST, ask_each, offsets
+from odradek.broker.console.api.transactions import lasting
 from odradek.client._bookkeeping import is_bookkeeping
 from odradek.client._lag import partitions_of, topics_read, unread
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import committed_offsets
 from odradek.client.group_view import GroupView, view
+from odradek.client.java_hash import absolute, string_hash
 from odradek.client.share_offsets import GroupProgress, Progress, progress_of, total_lag
+from odradek.controller._internal_topics import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
-from odradek.network.protocol.errors import ApiError
+from odradek.network.client.group_offsets import fetch_offsets
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 
 LAGS_AT_ONCE = 40
@@ -116,8 +120,20 @@ def group(client: ClusterClient, question: Question) -> Any:
             for member in sorted(found.members, key=lambda member: member.member_id)
         ],
         "offsets": rows,
+        "transactions": _blocking(client, found, everything),
         "left_out": max(0, len(everything) - _ASSIGNED_AT_MOST),
     }
+
+
+def _blocking(client: ClusterClient, found: GroupView, partitions: list[TopicPartition]) -> list[list[Any]]:
+    """The lasting transactions that have written to the group's partitions, or hold offsets of the group."""
+    candidates, held = lasting(client), set(partitions)
+    if not found.is_share and any(tp.topic == OFFSETS_TOPIC for each in candidates for tp in each.partitions):
+        fetched = fetch_offsets(client, found.group_id, partitions, stable=True)
+        if any(each.error is ErrorCode.UNSTABLE_OFFSET_COMMIT for each in fetched.values()):
+            count = len(client.topic(OFFSETS_TOPIC).partitions)
+            held.add(TopicPartition(OFFSETS_TOPIC, absolute(string_hash(found.group_id)) % count))
+    return [each.row for each in candidates if each.partitions & held]
 
 
 def _share_rows(

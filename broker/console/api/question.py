@@ -89,3 +89,8 @@ def refused(text: str) -> Problem:
 def cluster_refused(text: str) -> Problem:
     """For what the cluster does not do."""
     return Problem(HTTPStatus.CONFLICT, "refused", text)
+
+
+def outcome_unknown(text: str) -> Problem:
+    """For a change that the cluster may have made."""
+    return Problem(HTTPStatus.GATEWAY_TIMEOUT, "unknown", text)

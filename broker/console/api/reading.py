@@ -36,7 +36,7 @@ def ask_each(client: ClusterClient, brokers: Iterable[int], request: Request) ->
         except (ConnectionFailed, ApiError, UnsupportedVersion) as error:
             silent[broker_id] = str(error)
             continue
-        code = ErrorCode.of(answer.error_code)
+        code = ErrorCode.of(getattr(answer, "error_code", ErrorCode.NONE))
         if code in (ErrorCode.NONE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS):
             answers[broker_id] = answer
         else:

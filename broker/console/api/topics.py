@@ -8,8 +8,10 @@ from typing import Any
 from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.configs import configs
+from odradek.broker.console.api.internal import LOSSES
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import EARLIEST, LATEST, log_dirs, offsets, replica_sizes
+from odradek.broker.console.api.transactions import lasting
 from odradek.client._damage import damage_lines, damaged
 from odradek.client._tier_sizes import tier_sizes
 from odradek.client._waits import summary, waits
@@ -26,7 +28,7 @@ def topics(client: ClusterClient, _question: Question) -> Any:
         "topics": [
             [
                 topic.name,
-                topic.internal,
+                topic.internal or topic.name in LOSSES,
                 len(topic.partitions),
                 max((len(each.replicas) for each in topic.partitions.values()), default=0),
                 sum(len(each.isr) < len(each.replicas) for each in topic.partitions.values()),
@@ -120,7 +122,8 @@ def topic(client: ClusterClient, question: Question) -> Any:
     return {
         "name": name,
         "id": str(found.topic_id.hex()),
-        "internal": found.internal,
+        "internal": found.internal or name in LOSSES,
+        "loss": LOSSES.get(name),
         "partitions": [
             {
                 "partition": each.partition,
@@ -136,6 +139,7 @@ def topic(client: ClusterClient, question: Question) -> Any:
             for each in found.partitions.values()
         ],
         "waits": summary(waits(seen)),
+        "transactions": [each.row for each in lasting(client) if each.partitions.intersection(names)],
         "silent": silent,
         "configs": configs(client, TOPIC_RESOURCE, name),
     }

@@ -3,15 +3,54 @@
 from __future__ import annotations
 
 from http import HTTPStatus
-from typing import Any
+from typing import Any, NamedTuple
 
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import ask_each
+from odradek.broker.console.api.words import told
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
 from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
+
+LASTING_MS = 3_000
+"""Healthy producers have shorter transactions open all the time."""
+_OPEN = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"]
+_MAX_DESCRIBED = 500
+"""Of each coordinator."""
+
+
+class Lasting(NamedTuple):
+    """A transaction that has been open for long enough to hold up consumers."""
+
+    started_ms: int
+    id: str
+    partitions: frozenset[TopicPartition]
+
+    @property
+    def row(self) -> list[Any]:
+        return [self.id, self.started_ms]
+
+
+def lasting(client: ClusterClient) -> list[Lasting]:
+    """Those that the user may describe, the oldest first, from the coordinators that respond."""
+    request = ListTransactionsRequest(state_filters=_OPEN, duration_filter=LASTING_MS)
+    found = []
+    for broker_id, listing in ask_each(client, client.brokers(), request)[0].items():
+        names = [each.transactional_id for each in listing.transaction_states[:_MAX_DESCRIBED]]
+        describe = DescribeTransactionsRequest(transactional_ids=names)
+        for response in ask_each(client, [broker_id] if names else [], describe)[0].values():
+            found += [
+                Lasting(each.transaction_start_time_ms, each.transactional_id, frozenset(_partitions(each)))
+                for each in response.transaction_states
+            ]
+    return sorted(found)
+
+
+def _partitions(described: Any) -> list[TopicPartition]:
+    return [TopicPartition(each.topic, number) for each in described.topics for number in each.partitions]
 
 
 def transactions(client: ClusterClient, _question: Question) -> Any:
@@ -32,14 +71,17 @@ def transaction(client: ClusterClient, question: Question) -> Any:
     (found,) = client.call_coordinator(name, TRANSACTION_COORDINATOR, request).transaction_states
     if found.error_code:
         error = ErrorCode.of(found.error_code)
-        raise Problem(HTTPStatus.NOT_FOUND, error.name, error.message)
+        raise Problem(HTTPStatus.NOT_FOUND, error.name, told(error))
+    # A coordinator keeps the start of a transaction that has ended.
+    started_ms = found.transaction_start_time_ms if found.transaction_state in _OPEN else None
     return {
         "id": name,
         "state": found.transaction_state,
         "producer_id": found.producer_id,
         "producer_epoch": found.producer_epoch,
         "timeout_ms": found.transaction_timeout_ms,
-        "started_ms": found.transaction_start_time_ms if found.transaction_start_time_ms >= 0 else None,
+        "started_ms": started_ms,
+        "open_ms": None if started_ms is None else max(0, client.clock.wall_ms() - started_ms),
         "coordinator": client.coordinator(name, TRANSACTION_COORDINATOR).id,
-        "partitions": [[each.topic, number] for each in found.topics for number in each.partitions],
+        "partitions": _partitions(found),
     }

@@ -64,7 +64,7 @@ class Originals:
         target = question.text("to_topic"), question.number("to_partition", -1, low=-1, high=2**31 - 1)
         with self._budget.page():
             ((record, codec),) = _read(client, source, {question.number("offset")})
-            return self._producer.send(client, *target, record.key, record.value, record.headers, codec)
+            return self._producer.send(client, question, *target, record.key, record.value, record.headers, codec)
 
 
 def _source(client: ClusterClient, question: Question) -> str:

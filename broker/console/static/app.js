@@ -1,7 +1,8 @@
 // The page begins here: who is there, then the view that the address names.
 
-import { session } from "./lib/api.js";
+import { away, session, watchSession } from "./lib/api.js";
 import { h, replace } from "./lib/dom.js";
+import { outage, poll, refresh } from "./lib/live.js";
 import { current, find, Life, route } from "./lib/router.js";
 import { applyTheme, shell, showLogin, toggleTheme } from "./lib/shell.js";
 import { startKeyboard } from "./lib/keyboard.js";
@@ -24,20 +25,30 @@ route("/quotas", () => import("./views/quotas.js"));
 route("/internals", () => import("./views/internals.js"));
 route("/internals/:tab", () => import("./views/internals.js"));
 
+const HEARTBEAT_MS = 2000;
+const SILENCE_MS = 4000;
+
 applyTheme();
 const root = document.getElementById("app");
 let life = new Life();
+// The frame and the session's facts, from the first login on.
+let frame = null;
+let facts = null;
+// The dialogs that wait behind the login form; null while that is not shown.
+let parked = null;
+// Whether only a reload helps. A browser does not fetch a module again that it has failed to get.
+let isOutdated = false;
 
 function up() {
-  const parts = current().path.split("/").filter(Boolean);
-  location.hash = parts.length > 1 ? `#/${parts[0]}` : "#/";
+  const [, list, item] = current().path.split("/");
+  location.hash = item && find(`/${list}`) ? `#/${list}` : "#/";
 }
 
 // Every change of the address builds the view again. A view's own `setParameters` fires no hashchange.
-async function show(frame, facts) {
+async function show() {
   const { path } = current();
   life.end();
-  for (const dialog of document.querySelectorAll("dialog[open]")) dialog.close();
+  for (const dialog of [...openDialogs(), ...parked?.splice(0) ?? []]) dialog.close();
   life = new Life();
   const mine = life;
   frame.mark();
@@ -53,7 +64,10 @@ async function show(frame, facts) {
     return;
   }
   try {
-    const module = await view.load();
+    const module = await view.load().catch(() => {
+      isOutdated = true;
+      throw away();
+    });
     if (mine.signal.aborted) return;
     replace(frame.main, page);
     document.title = `${view.args.name ?? view.args.id ?? module.title} · Odradek`;
@@ -61,21 +75,15 @@ async function show(frame, facts) {
     if (!mine.signal.aborted) document.body.dataset.shown = path;
   } catch (error) {
     if (error.name === "AbortError" || mine.signal.aborted) return;
-    if (error.status === 401) location.reload();
-    else replace(frame.main, h("div", { class: "page" }, note("bad", error.message)));
+    replace(frame.main, h("div", { class: "page" }, note("bad", error.message)));
     if (!(error.status >= 0)) throw error;
   }
 }
 
-async function begin() {
-  // Its file comes while the session is asked for; what is wrong with it shows when it is shown.
-  find(current().path)?.load().catch(() => {});
-  const facts = await session();
-  if (!facts.in) {
-    showLogin(root);
-    return;
-  }
-  const frame = shell(facts);
+const openDialogs = () => [...document.querySelectorAll("dialog[open]")];
+
+function begin() {
+  frame = shell(facts);
   replace(root, frame.element);
   startKeyboard({ theme: toggleTheme, up });
   // Following this link would replace the view's address with #main.
@@ -83,17 +91,45 @@ async function begin() {
     event.preventDefault();
     frame.main.focus();
   });
-  addEventListener("hashchange", () => show(frame, facts));
-  await show(frame, facts);
+  addEventListener("hashchange", show);
+  show();
 }
 
-async function beginOrWait() {
-  try {
-    await begin();
-  } catch (error) {
-    replace(root, h("div", { class: "login" }, note("bad", error.message)));
-    if (error.status === 0 || error.status >= 500) setTimeout(beginOrWait, 2000);
+// The login form replaces everything. The view and what was typed come back if the same user logs in.
+function park() {
+  if (parked) return;
+  parked = openDialogs();
+  for (const dialog of parked) dialog.remove();
+  showLogin(root, frame && "Your session has ended.");
+}
+
+function resume() {
+  replace(root, frame.element);
+  for (const dialog of parked) {
+    dialog.removeAttribute("open");
+    document.body.append(dialog);
+    dialog.showModal();
   }
 }
 
-beginOrWait();
+function follow(found) {
+  if (!found.in) return park();
+  if (!facts) {
+    facts = found;
+    begin();
+  } else if (parked) {
+    resume();
+  }
+  parked = null;
+  // Each start of the broker and each login has a new token.
+  if (found.token !== facts.token) refresh();
+  isOutdated ||= ["version", "write", "schema_registry"].some((name) => found[name] !== facts[name]);
+  facts.token = found.token;
+  if (isOutdated && !openDialogs().length) location.reload();
+}
+
+// The view's file comes while the session is asked for.
+find(current().path)?.load().catch(() => {});
+replace(root, outage);
+watchSession(follow);
+poll(new Life(), HEARTBEAT_MS, () => session(3 * SILENCE_MS), { slow: away().message, patienceMs: SILENCE_MS });

@@ -47,3 +47,10 @@ export function replace(node, ...children) {
   append(node, children);
   return node;
 }
+
+// As `replace`, but an equal child stays, with the focus and the selection in it. It keeps its own listeners.
+export function update(node, ...children) {
+  const fresh = [...h("div", null, children).childNodes];
+  if (fresh.length !== node.childNodes.length) node.replaceChildren(...fresh);
+  else [...node.childNodes].forEach((old, index) => old.isEqualNode(fresh[index]) || old.replaceWith(fresh[index]));
+}

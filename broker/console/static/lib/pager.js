@@ -1,11 +1,12 @@
 // The records that the record browser shows: all matches between two sets of cursors, with one cursor for each partition.
 
 import { post } from "./api.js";
-import { largest, minus, plus, smallest, total } from "./exact.js";
+import { integer, largest, minus, plus, smallest, total } from "./exact.js";
 
 export const LIMIT = 100;
 const TAIL_LIMIT = 200;
 const KEPT = 2000;
+const UNFILTERED = { key: "", text: "", header: "", field: "" };
 
 export const idOf = (row) => `${row.partition}-${row.offset}`;
 
@@ -14,18 +15,30 @@ const distance = (from, to) => total(Object.keys(to).filter((each) => each in fr
 
 const lowest = (cursors, others) => Object.fromEntries(Object.entries(cursors).map(([each, offset]) => [each, smallest([offset, others?.[each] ?? offset])]));
 
+// A later page in an address: its direction, the topic's id and the cursors that it starts at.
+export const placeText = (place) => place && [place.direction, place.topic_id, ...Object.entries(place.cursors).map((pair) => pair.join("-"))].join("_");
+
+export function placeOf(text) {
+  if (!text) return null;
+  if (!/^(older|newer)_[0-9a-f]{32}(_\d+-\d+)+$/.test(text)) throw new Error("The link's page cannot be read. Press Show to start anew.");
+  const [direction, topic_id, ...pairs] = text.split("_");
+  return { direction, topic_id, cursors: Object.fromEntries(pairs.map((pair) => pair.split("-").map(integer))) };
+}
+
 export class Pager {
-  // `wanted` is the request for the first page. `changed` is called after each response.
-  constructor(wanted, changed) {
+  // `wanted` is the request for the first page, and `place` a later page to show instead. `changed` is called after
+  // each response.
+  constructor(wanted, changed, place = null) {
     this.wanted = wanted;
     this.changed = changed;
+    this.place = place;
     // Oldest first.
     this.rows = [];
     this.last = null;
     this.begins = this.cursors = null;
-    this.isBackward = wanted.start === "end";
+    this.isBackward = place ? place.direction === "older" : wanted.start === "end";
     this.found = this.scanned = this.unsearched = 0;
-    this.wasRecreated = false;
+    this.wasRecreated = this.hasSkipped = false;
     this.schemaProblem = null;
   }
 
@@ -34,7 +47,17 @@ export class Pager {
   }
 
   get hasNewer() {
-    return Boolean(this.last) && distance(this.cursors, this.last.ends) > 0;
+    return this.behind > 0;
+  }
+
+  // The offsets after this page.
+  get behind() {
+    return this.last ? distance(this.cursors, this.last.ends) : 0;
+  }
+
+  // Whether more records would push out the oldest rows.
+  get isFull() {
+    return this.rows.length + TAIL_LIMIT > KEPT;
   }
 
   get hasMore() {
@@ -56,32 +79,47 @@ export class Pager {
   // The present rows stay until another is found.
   async turn(direction, signal) {
     if (direction) this.isBackward = direction === "older";
-    Object.assign(this, { found: 0, scanned: 0, unsearched: 0, wasRecreated: false, schemaProblem: null });
-    const from = this.isBackward ? this.begins : this.cursors;
+    Object.assign(this, { found: 0, scanned: 0, unsearched: 0, wasRecreated: false, hasSkipped: false, schemaProblem: null });
+    const place = direction ? this.placeOfNext(this.isBackward) : this.place;
     do {
       const response = await this.request(this.isBackward, LIMIT - this.found, signal);
-      if (!this.found && response.records.length && this.rows.length) Object.assign(this, { rows: [], begins: from, cursors: from });
+      if (!this.found && response.records.length) {
+        if (this.rows.length) Object.assign(this, { rows: [], begins: place.cursors, cursors: place.cursors });
+        this.place = place;
+      }
       this.add(this.isBackward, response);
     } while (this.last.more && !this.last.full && this.found < LIMIT);
   }
 
-  // Adds newer records to the page.
-  async tail(signal) {
-    this.add(false, await this.request(false, TAIL_LIMIT, signal));
+  // Adds newer records to the page, or while `isHeld()` only learns how many there are.
+  // With `maySkip`, a page that cannot keep up starts again at the newest records.
+  async tail(signal, { isHeld, maySkip }) {
+    const wasHeld = isHeld();
+    const response = await this.request(false, wasHeld ? 2 : TAIL_LIMIT, signal, wasHeld && UNFILTERED);
+    const skips = maySkip && !wasHeld && !response.recreated && distance(response.cursors, response.ends) > TAIL_LIMIT;
+    const newest = skips && await this.request(true, TAIL_LIMIT, signal, { start: "end" });
+    if (wasHeld || isHeld()) {
+      this.last.ends = response.ends;
+      return;
+    }
+    if (newest) Object.assign(this, { rows: [], begins: null, cursors: null, hasSkipped: true });
+    if (response.records.length) this.place = null;
+    this.add(skips, newest || response);
   }
 
-  async request(isBackward, limit, signal) {
-    const position = this.last && {
-      start: "cursors", topic_id: this.last.topic_id,
-      direction: isBackward ? "older" : "newer", cursors: isBackward ? this.begins : this.cursors,
-    };
-    const response = await post("records", { ...this.wanted, ...position, limit }, signal);
+  placeOfNext(isBackward) {
+    return { direction: isBackward ? "older" : "newer", topic_id: this.last.topic_id, cursors: isBackward ? this.begins : this.cursors };
+  }
+
+  async request(isBackward, limit, signal, overrides) {
+    const place = this.last ? this.placeOfNext(isBackward) : this.place;
+    const response = await post("records", { ...this.wanted, ...(place && { start: "cursors", ...place }), ...overrides, limit }, signal);
     signal.throwIfAborted();
     return response;
   }
 
   add(isBackward, response) {
-    if (response.recreated) Object.assign(this, { rows: [], begins: null, cursors: null, found: 0, scanned: 0, unsearched: 0, wasRecreated: true });
+    if (response.recreated) Object.assign(this, { rows: [], begins: null, cursors: null, place: null, found: 0, scanned: 0, unsearched: 0, wasRecreated: true });
     this.last = response;
     this.found += response.records.length;
     this.scanned += response.scanned;
@@ -97,8 +135,7 @@ export class Pager {
 
   // One record, with up to 1 MiB of its key and value; null if it no longer exists.
   async whole(partition, offset, signal) {
-    const unfiltered = { ...this.wanted, key: "", text: "", header: "", field: "" };
-    const { topic_id, records: [record] } = await post("records", { ...unfiltered, partition, start: "offset", value: offset, limit: 1 }, signal);
+    const { topic_id, records: [record] } = await post("records", { ...this.wanted, ...UNFILTERED, partition, start: "offset", value: offset, limit: 1 }, signal);
     return topic_id === this.last.topic_id && record?.offset === offset ? record : null;
   }
 

@@ -39,6 +39,7 @@ export function address(path, parameters) {
 export const topicAddress = (name, parameters) => address(`/topics/${encodeURIComponent(name)}`, parameters);
 export const subjectAddress = (name, parameters) => address(`/schemas/${encodeURIComponent(name)}`, parameters);
 export const groupAddress = (id) => address(`/groups/${encodeURIComponent(id)}`);
+export const transactionAddress = (id) => address(`/transactions/${encodeURIComponent(id)}`);
 
 // Parameters of the view that is shown, without a new entry in the history.
 export function setParameters(changes) {
@@ -47,7 +48,8 @@ export function setParameters(changes) {
     if (value === "" || value === null || value === undefined) parameters.delete(name);
     else parameters.set(name, value);
   }
-  history.replaceState(null, "", address(path, Object.fromEntries(parameters)));
+  const wanted = address(path, Object.fromEntries(parameters));
+  if (wanted !== location.hash) history.replaceState(null, "", wanted);
 }
 
 // What a view may do for as long as it is shown.
@@ -63,25 +65,5 @@ export class Life {
 
   on(target, name, handler, options) {
     target.addEventListener(name, handler, { ...options, signal: this.signal });
-  }
-
-  // Now, and again and again while somebody looks. `task` says what went wrong by itself.
-  every(ms, task) {
-    let timer = 0;
-    let running = false;
-    const run = async () => {
-      clearTimeout(timer);
-      if (this.signal.aborted || document.hidden || running) return;
-      running = true;
-      try {
-        await task();
-      } finally {
-        running = false;
-        if (!this.signal.aborted) timer = setTimeout(run, ms);
-      }
-    };
-    this.on(document, "visibilitychange", run);
-    this.signal.addEventListener("abort", () => clearTimeout(timer));
-    return run();
   }
 }

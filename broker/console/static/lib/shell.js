@@ -2,9 +2,10 @@
 
 import { login, post } from "./api.js";
 import { h, replace, s } from "./dom.js";
+import { outage } from "./live.js";
 import { current } from "./router.js";
 import { help } from "./keyboard.js";
-import { note } from "./widgets.js";
+import { note, say } from "./widgets.js";
 
 const ICONS = {
   overview: "M3 3h6v8H3zM11 3h6v5h-6zM11 10h6v7h-6zM3 13h6v4H3z",
@@ -61,11 +62,11 @@ export function shell(session) {
       h("div", { class: "row wide" }, h("span", null, `Served by broker ${session.broker}`), h("span", { class: "faint" }, session.version)),
       session.write ? h("div", { class: "row wide" }, h("span", { class: "warn" }, "Write access enabled"))
         : h("div", { class: "row wide" }, h("span", { class: "faint read-only" }, "Read-only. To make changes, start the broker with odradek.console.write=true")),
-      session.user ? h("div", { class: "row wide" }, h("span", { class: "clip", title: session.user }, session.user), h("button", { type: "button", onclick: logout }, "Log out")) : null,
+      session.user ? h("div", { class: "row user" }, h("span", { class: "clip", title: session.user }, session.user), h("button", { type: "button", onclick: logout }, "Log out")) : null,
       h("div", { class: "row" },
         h("button", { type: "button", class: "quiet wide", onclick: help, title: "Keyboard shortcuts (?)" }, "Shortcuts"),
         h("button", { type: "button", class: "quiet", onclick: toggleTheme, title: "Light or dark (d)" }, "Light / dark"))));
-  return { element: h("div", { class: "shell" }, rail, main), main, mark: () => mark(links) };
+  return { element: h("div", { class: "shell" }, rail, h("div", { class: "room" }, outage, main)), main, mark: () => mark(links) };
 }
 
 function mark(links) {
@@ -80,8 +81,9 @@ function mark(links) {
 async function logout() {
   try {
     await post("logout");
-  } finally {
     location.reload();
+  } catch (error) {
+    if (error.status !== 401) say(`You are still logged in. ${error.message}`);
   }
 }
 
@@ -100,7 +102,6 @@ export function showLogin(root, text) {
     const data = new FormData(form);
     try {
       await login(data.get("user"), data.get("password"));
-      location.reload();
     } catch (error) {
       replace(problem, note("bad", error.message)).hidden = false;
       form.elements.password.value = "";

@@ -1,9 +1,9 @@
 // A table of any length: the rows in sight are elements, all others are numbers in an array.
 //
-// columns: { key, label, width, num, phone, value(row), cell(row) }; `phone: false` leaves a column out on a phone,
+// columns: { key, label, width, num, phone, value(row), cell(row), phoneCell(row) }; `phone: false` leaves a column out on a phone,
 // `sort: false` makes it no button. A cell is a text or a node. Order and place come from the address and go there.
 
-import { h, replace } from "./dom.js";
+import { h, replace, update } from "./dom.js";
 import { current, setParameters } from "./router.js";
 import { empty } from "./widgets.js";
 
@@ -29,6 +29,7 @@ export class Table {
   constructor(options) {
     this.options = options;
     this.rows = [];
+    this.unsorted = null;
     this.shown = new Map();
     this.spare = [];
     this.here = -1;
@@ -106,12 +107,14 @@ export class Table {
     this.order = this.order === first ? second : this.order === second ? null : first;
     setParameters({ sort: this.order });
     this.drawHead();
+    this.head.children[this.columns.indexOf(column)].firstChild.focus();
     this.setRows(this.unsorted);
   }
 
   setRows(rows) {
     const { key } = this.options;
     const before = this.here >= 0 && key ? key(this.rows[this.here] ?? {}) : null;
+    const refocus = this.focusKeeper();
     this.unsorted = rows;
     this.rows = rows;
     if (this.order) {
@@ -126,18 +129,32 @@ export class Table {
     this.space.setAttribute("aria-rowcount", rows.length);
     const isEmpty = rows.length === 0;
     this.blank.hidden = !isEmpty;
-    if (isEmpty && this.options.all) replace(this.blank, this.options.all() ? empty("No matches", "Change or clear the filter.") : this.options.empty);
+    if (isEmpty && this.options.all) update(this.blank, this.options.all() ? empty("No matches", "Change or clear the filter.") : this.options.empty.cloneNode(true));
     this.body.hidden = isEmpty;
     this.head.hidden = isEmpty;
     const text = this.options.foot?.(this.rows) ?? "";
     this.foot.hidden = !text;
-    this.foot.textContent = text;
+    update(this.foot, text);
     this.draw(true);
+    refocus();
+  }
+
+  // A function that gives the focus back to the link or button that has it now, wherever its row has moved.
+  focusKeeper() {
+    const { key } = this.options;
+    const cell = document.activeElement?.closest(".td");
+    if (!key || !this.space.contains(cell)) return () => {};
+    const wanted = key(this.rows[cell.parentElement.dataset.index]);
+    const place = [...cell.parentElement.children].indexOf(cell);
+    return () => {
+      const row = this.shown.get(this.rows.findIndex((each) => key(each) === wanted));
+      (row?.children[place].querySelector("a, button") ?? this.body).focus({ preventScroll: true });
+    };
   }
 
   // New values for the rows that are there, in the order that they have.
   refresh() {
-    if (this.order) this.setRows(this.unsorted);
+    if (this.order && this.unsorted) this.setRows(this.unsorted);
     else this.draw(true);
   }
 
@@ -165,14 +182,11 @@ export class Table {
       }
     }
     for (let index = from; index < to; index += 1) {
-      let element = this.shown.get(index);
-      if (element && !anew) continue;
-      if (!element) {
-        element = this.spare.pop() ?? this.makeRow();
-        this.shown.set(index, element);
-        element.style.transform = `translateY(${index * height}px)`;
-      }
-      this.fillRow(element, index);
+      const isNew = !this.shown.has(index);
+      if (isNew) this.shown.set(index, this.spare.pop() ?? this.makeRow());
+      // A table that was filled outside the document did not know the height of its rows.
+      this.shown.get(index).style.transform = `translateY(${index * height}px)`;
+      if (isNew || anew) this.fillRow(this.shown.get(index), index);
     }
     for (const element of this.spare) element.remove();
     this.spare.length = Math.min(this.spare.length, 2 * SPARE);
@@ -188,9 +202,9 @@ export class Table {
     const row = this.rows[index];
     this.columns.forEach((column, place) => {
       const cell = element.children[place];
-      const content = column.cell ? column.cell(row) : row[column.key];
-      if (content instanceof Node) cell.replaceChildren(content);
-      else if (cell.textContent !== String(content ?? "") || cell.firstElementChild) cell.textContent = String(content ?? "");
+      const make = (phone.matches && column.phoneCell) || column.cell;
+      const content = make ? make(row) : row[column.key];
+      update(cell, content instanceof Node ? content : String(content ?? ""));
       if (column.num && cell.textContent.length > (this.lengths.get(column) ?? SHORT_NUMBER) && /^[\d,]{10}/.test(cell.textContent)) {
         this.lengths.set(column, cell.textContent.length);
         this.setWidths();

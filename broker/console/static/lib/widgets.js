@@ -1,8 +1,10 @@
 // The small parts that views share.
 
-import { h, replace, s } from "./dom.js";
-import { setParameters, current } from "./router.js";
+import { h, s, update } from "./dom.js";
+import { plural, time } from "./format.js";
+import { current, setParameters, transactionAddress } from "./router.js";
 
+const MAX_BLOCKERS = 3;
 const MARKS = { good: "●", warn: "▲", bad: "■", idle: "○" };
 
 // A state has a shape beside its colour.
@@ -10,7 +12,12 @@ export function state(kind, label) {
   return h("span", { class: `state ${kind === "idle" ? "faint" : kind}` }, h("i", { "aria-hidden": "true" }, MARKS[kind]), label);
 }
 
+export const button = (label, onclick, kind) => h("button", { type: "button", class: kind, onclick }, label);
+
 export const tag = (text) => h("span", { class: "tag" }, text);
+
+// A phone has room for few columns, so a cell there carries a second line.
+export const twoLines = (first, second) => h("span", { class: "two-lines" }, first, h("span", { class: "second" }, second));
 
 export function stats(items) {
   return h("dl", { class: "stats" }, items.filter(Boolean).map(([label, value, note, kind]) =>
@@ -42,6 +49,9 @@ export function head({ crumb, title, sub, tools }) {
     tools ? h("div", { class: "tools" }, tools) : null);
 }
 
+// The page of something that does not exist, or is denied.
+export const absent = (top) => (text) => [head(top), empty(text, h("a", { href: top.crumb[1] }, `All ${top.crumb[0].toLowerCase()}`))];
+
 export function note(kind, ...content) {
   return h("div", { class: `note ${kind}-note`, role: "status" }, h("span", { class: "state" }, h("i", null, MARKS[kind])), h("span", null, content));
 }
@@ -50,16 +60,12 @@ export function note(kind, ...content) {
 export class Notices {
   constructor() {
     this.element = h("div", { class: "section", hidden: true });
-    this.text = "";
   }
 
   show(lines) {
     const found = lines.filter(Boolean);
-    const text = JSON.stringify(found);
-    if (text === this.text) return;
-    this.text = text;
     this.element.hidden = found.length === 0;
-    replace(this.element, found.map(([kind, ...parts]) => note(kind, ...parts.map((part, index) => (index % 2 ? h("code", null, part) : part)))));
+    update(this.element, found.map(([kind, ...parts]) => note(kind, ...parts.map((part, index) => (index % 2 ? h("code", null, part) : part)))));
   }
 
   // Partitions that wait for a replica. Every second part of a line is a command.
@@ -67,11 +73,13 @@ export class Notices {
     return texts.map((text) => ["bad", ...text.split("`")]);
   }
 
-  // A question that failed is told of, unless the view has ended; that a login is wanted is not the view's to say.
-  failed(error) {
-    if (error.name === "AbortError") return;
-    if (error.status === 401) throw error;
-    this.show([["bad", error.message]]);
+  // Transactions that have been open for a while, each with a link.
+  blockers(transactions = []) {
+    const lines = transactions.slice(0, MAX_BLOCKERS).map(([id, startedMs]) => ["warn", [
+      "The transaction ", h("a", { href: transactionAddress(id) }, id),
+      ` has been open since ${time(startedMs).slice(0, 19)}. Consumers with isolation.level=read_committed wait for its end.`]]);
+    const others = transactions.length - lines.length;
+    return others ? [...lines, ["warn", [h("a", { href: "#/transactions?kind=Ongoing" }, plural(others, "more open transaction")), "."]]] : lines;
   }
 
   silent(silent, what) {
@@ -112,39 +120,6 @@ export function choice(life, label, name, options, changed) {
 export function tabs(items, here) {
   return h("nav", { class: "tabs" }, items.map(([key, label, address]) =>
     h("a", { href: address, "aria-current": key === here ? "page" : null }, label)));
-}
-
-// A dialog with a form; `send(values)` may throw what the dialog then shows.
-export function ask({ title, text, fields, action, danger, send }) {
-  const problem = h("div", { hidden: true });
-  const button = h("button", { class: danger ? "danger" : "primary", type: "submit" }, action);
-  const form = h("form", { method: "dialog" },
-    h("h2", null, title), text ? h("p", { class: "muted" }, text) : null, fields, problem,
-    h("div", { class: "dialog-end" }, h("button", { type: "button", class: "quiet", onclick: () => dialog.close() }, "Cancel"), button));
-  const dialog = h("dialog", { "aria-label": title }, form);
-  form.addEventListener("submit", async (event) => {
-    event.preventDefault();
-    button.disabled = true;
-    problem.hidden = true;
-    try {
-      await send(new FormData(form));
-      dialog.close();
-    } catch (error) {
-      if (error.isPreview) return;
-      replace(problem, note("bad", error.message));
-      problem.hidden = false;
-    } finally {
-      button.disabled = false;
-    }
-  });
-  dialog.addEventListener("close", () => dialog.remove());
-  document.body.append(dialog);
-  dialog.showModal();
-  return dialog;
-}
-
-export function field(label, attributes) {
-  return h("label", null, label, h("input", { autocomplete: "off", spellcheck: "false", ...attributes }));
 }
 
 let saidTimer = 0;

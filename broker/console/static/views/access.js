@@ -3,16 +3,16 @@
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { count, plural } from "../lib/format.js";
+import { poll } from "../lib/live.js";
 import { current } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { choice, empty, filter, head, Notices, tabs } from "../lib/widgets.js";
+import { choice, empty, filter, head, tabs } from "../lib/widgets.js";
 
 const TABS = [["acls", "ACLs", "#/acls"], ["quotas", "Quotas", "#/quotas"]];
 
 // `rowsOf(response)` gives rows with a `kind` and a `text` to search; `instead(response)` may replace the table.
 export async function showList({ page, main, life }, { name, label, noun, columns, kinds, none, rowsOf, instead, refreshMs }) {
   main.className = "fixed";
-  const notices = new Notices();
   const message = h("div", null, h("p", { class: "loading" }, "Loading …"));
   let all = [];
   const table = new Table({
@@ -22,7 +22,7 @@ export async function showList({ page, main, life }, { name, label, noun, column
   const draw = () => table.setRows(chosen(all));
   const tools = h("div", { class: "tools" }, filter(life, `Filter ${noun}s`, draw), choice(life, "Which kind", "kind", kinds, draw));
   table.element.hidden = tools.hidden = true;
-  replace(page, head({ title: "Access" }), tabs(TABS, name), notices.element, tools, message, table.element);
+  replace(page, head({ title: "Access" }), tabs(TABS, name), tools, message, table.element);
 
   function explain(reason) {
     replace(message, reason);
@@ -30,19 +30,15 @@ export async function showList({ page, main, life }, { name, label, noun, column
     table.element.hidden = tools.hidden = Boolean(reason);
   }
 
-  await life.every(refreshMs, async () => {
+  await poll(life, refreshMs, async () => {
     try {
       const response = await get(name, null, life.signal);
       all = rowsOf(response);
-      notices.show([]);
       explain(instead?.(response));
       draw();
     } catch (error) {
-      if (error.status === 403) explain(empty(`You are not authorized to list ${noun}s`, error.message));
-      else {
-        message.querySelector(".loading")?.remove();
-        notices.failed(error);
-      }
+      if (error.status !== 403) throw error;
+      explain(empty(`You are not authorized to list ${noun}s`, error.message));
     }
   });
 }
@@ -53,6 +49,3 @@ function chosen(rows) {
   const kind = parameters.get("kind");
   return rows.filter((row) => (!kind || row.kind === kind) && words.every((word) => row.text.includes(word)));
 }
-
-// A phone has room for two columns, so a cell there carries a second line.
-export const twoLines = (first, second) => h("span", { class: "two-lines" }, first, h("span", { class: "second" }, second));

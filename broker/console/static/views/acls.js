@@ -1,8 +1,8 @@
 // All ACLs of the cluster.
 
 import { h } from "../lib/dom.js";
-import { empty, state, tag } from "../lib/widgets.js";
-import { showList, twoLines } from "./access.js";
+import { empty, state, tag, twoLines } from "../lib/widgets.js";
+import { showList } from "./access.js";
 
 export const title = "ACLs";
 const KINDS = [["", "All resource types"], ["Topic", "Topics"], ["Group", "Groups"], ["Cluster", "Cluster"],

@@ -1,8 +1,9 @@
 // One broker: its directories and its configuration.
 
 import { get } from "../lib/api.js";
-import { h, replace } from "../lib/dom.js";
+import { h, replace, update } from "../lib/dom.js";
 import { bytes, count, NONE, plural } from "../lib/format.js";
+import { poll } from "../lib/live.js";
 import { head, Notices, state, stats } from "../lib/widgets.js";
 import { configTable } from "./configs.js";
 
@@ -22,26 +23,22 @@ export async function show({ page, life, args, facts }) {
   replace(page, head({ crumb: ["Overview", "#/"], title: `Broker ${args.id}`, sub: own ? "serves this page" : "", tools }), notices.element, numbers,
     h("section", { class: "section" }, h("h2", null, "Log directories"), dirs),
     h("section", { class: "section" }, h("h2", null, "Configuration"), configs.element));
-  await life.every(10000, async () => {
-    try {
-      const [overview, found] = await Promise.all([get("overview", null, life.signal), get("broker", { id }, life.signal)]);
-      latest = found;
-      const broker = overview.brokers.find((each) => each.id === id);
-      notices.show([
-        !broker?.alive ? ["bad", `Broker ${id} is offline.`] : null,
-        broker?.alive ? notices.silent(found.silent, "log directories") : null,
-      ]);
-      replace(numbers, stats([
-        ["Address", broker?.host ? `${broker.host}:${broker.port}` : NONE, broker?.controller ? "is controller" : null, "text"],
-        ["Leaders", count(broker?.leaders ?? 0), "partitions"],
-        ["Replicas", count(broker?.replicas ?? 0), null],
-        ["Out of sync", count(broker?.lagging ?? 0), broker?.lagging ? "replicas not in sync" : "all in sync", broker?.lagging ? "warn" : null],
-      ]));
-      replace(dirs, found.dirs.length ? found.dirs.map(directory) : h("p", { class: "muted" }, "Not available: the broker does not respond, or you lack Describe on the cluster."));
-      configs.draw();
-    } catch (error) {
-      notices.failed(error);
-    }
+  await poll(life, 5000, async () => {
+    const [overview, found] = await Promise.all([get("overview", null, life.signal), get("broker", { id }, life.signal)]);
+    latest = found;
+    const broker = overview.brokers.find((each) => each.id === id);
+    notices.show([
+      !broker?.alive ? ["bad", `Broker ${id} is offline.`] : null,
+      broker?.alive ? notices.silent(found.silent, "log directories") : null,
+    ]);
+    update(numbers, stats([
+      ["Address", broker?.host ? `${broker.host}:${broker.port}` : NONE, broker?.controller ? "is controller" : null, "text"],
+      ["Leaders", count(broker?.leaders ?? 0), "partitions"],
+      ["Replicas", count(broker?.replicas ?? 0), null],
+      ["Out of sync", count(broker?.lagging ?? 0), broker?.lagging ? "replicas not in sync" : broker?.alive && "all in sync", broker?.lagging ? "warn" : null],
+    ]));
+    update(dirs, found.dirs.length ? found.dirs.map(directory) : h("p", { class: "muted" }, "Not available: the broker does not respond, or you lack Describe on the cluster."));
+    configs.draw();
   });
 }
 

@@ -13,7 +13,7 @@ export function configTable(life, read, alter) {
       { key: "name", label: "Key", width: "minmax(0, 1.3fr)", cell: (row) => h("span", { class: isSet(row) ? "name" : "muted", title: row.about ?? row.name }, row.name) },
       { key: "value", label: "Value", width: "minmax(0, 1fr)", cell: (row) => h("span", { class: "mono", title: row.value ?? "" }, row.sensitive ? "hidden" : (row.value ?? "")) },
       { key: "source", label: "Source", width: "minmax(0, 0.6fr)", phone: false, cell: (row) => (isSet(row) ? tag(row.source) : h("span", { class: "faint" }, row.source)) },
-      ...(alter ? [{ key: "alter", label: "", width: "76px", num: true, cell: (row) => (row.read_only ? "" : h("button", { type: "button", class: "quiet", onclick: () => alter(row) }, "Change")) }] : []),
+      ...(alter ? [{ key: "alter", label: "", width: "76px", num: true, cell: (row) => (row.read_only ? "" : h("button", { type: "button", class: "quiet", onclick: () => alter(read().find((each) => each.name === row.name)) }, "Change")) }] : []),
     ],
     empty: empty("No key matches the filter"),
   });

@@ -32,19 +32,15 @@ export function consumerTable(life, topic) {
   table.element.hidden = true;
 
   async function load() {
-    try {
-      const found = await get("consumers", { topic }, life.signal);
-      partitions = found.partitions;
-      notices.show([
-        notices.silent(found.silent, "groups"),
-        found.without_end ? ["warn", `The lag leaves out ${plural(found.without_end, "partition")} whose leader did not respond.`] : null,
-        found.left_out ? ["warn", `The cluster has too many groups to check them all: ${count(found.left_out)} are left out.`] : null,
-      ]);
-      table.element.hidden = false;
-      table.setRows(found.consumers);
-    } catch (error) {
-      notices.failed(error);
-    }
+    const found = await get("consumers", { topic }, life.signal);
+    partitions = found.partitions;
+    notices.show([
+      notices.silent(found.silent, "groups"),
+      found.without_end ? ["warn", `The lag leaves out ${plural(found.without_end, "partition")} whose leader did not respond.`] : null,
+      found.left_out ? ["warn", `The cluster has too many groups to check them all: ${count(found.left_out)} are left out.`] : null,
+    ]);
+    table.element.hidden = false;
+    table.setRows(found.consumers);
   }
 
   return { element: h("div", { class: "section" }, notices.element, table.element), load };

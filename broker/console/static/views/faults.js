@@ -1,14 +1,15 @@
 // The faults of a development cluster: adding one, and removing all.
 
-import { post } from "../lib/api.js";
+import { sender } from "../lib/change.js";
+import { ask, field } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { plural } from "../lib/format.js";
-import { ask, field, say } from "../lib/widgets.js";
+import { say } from "../lib/widgets.js";
 
 const APIS = ["Produce", "Fetch", "OffsetCommit", "Heartbeat", "ConsumerGroupHeartbeat", "EndTxn", "Metadata", "SchemaRegistry"];
 const check = (name, label) => h("label", { class: "check" }, h("input", { type: "checkbox", name }), label);
 
-export function addFault(done) {
+export function addFault() {
   ask({
     title: "Add a fault", action: "Add",
     text: "Requests of the API get an error, a delay or a closed connection. The command odradek dev faults add has more selectors.",
@@ -23,20 +24,18 @@ export function addFault(done) {
       check("disconnect", "Close the connection"),
       check("applied", "Carry out the request first"),
     ],
-    send: async (data) => {
+    send: async (data, change) => {
       const given = [...data].map(([name, value]) => [name, ["disconnect", "applied"].includes(name) ? 1 : value.trim()]);
-      const added = await post("add-fault", Object.fromEntries(given.filter(([, value]) => value)));
+      const added = await change("add-fault", Object.fromEntries(given.filter(([, value]) => value)));
       say(`Added fault ${added.id}.`);
-      await done();
     },
   });
 }
 
-export async function clearFaults(done) {
+export async function clearFaults() {
   try {
-    say(`Removed ${plural((await post("clear-faults")).removed, "fault")}.`);
+    say(`Removed ${plural((await sender()("clear-faults", {})).removed, "fault")}.`);
   } catch (error) {
     say(error.message);
   }
-  await done();
 }

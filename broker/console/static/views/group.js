@@ -1,13 +1,16 @@
 // One group: who is in it, and how far each partition is read.
 
 import { get } from "../lib/api.js";
-import { h, replace } from "../lib/dom.js";
+import { h, replace, update } from "../lib/dom.js";
 import { largest, total } from "../lib/exact.js";
 import { atLeast, brokerName, count, NONE, plural } from "../lib/format.js";
+import { pollOne } from "../lib/live.js";
 import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { empty, head, Notices, stats } from "../lib/widgets.js";
+import { absent, button, empty, head, Notices, stats, twoLines } from "../lib/widgets.js";
+import { deleteGroup } from "./actions.js";
 import { groupState } from "./groups.js";
+import { resetOffsets } from "./reset.js";
 
 export const title = "Group";
 const TYPES = { classic: "classic protocol", consumer: "consumer protocol", share: "share group" };
@@ -19,9 +22,9 @@ const CONSUMER = {
   noMembers: "Its offsets are kept; a consumer with this group.id resumes from them.",
   noOffsets: ["This group has committed no offsets", "They appear here as soon as one of its members commits."],
   memberColumns: [],
-  readers: { key: "owner", label: "Consumer", width: "minmax(0, 1.2fr)", phone: false, cell: (row) => row.owner ?? h("span", { class: "faint" }, "unassigned") },
+  readers: { key: "owner", label: "Member", width: "minmax(0, 2fr)", phone: false, cell: (row) => (row.owner ? memberCell(row.owner) : h("span", { class: "faint" }, "unassigned")) },
   rows(group) {
-    const names = new Map(group.members.map((member) => [member.id, member.client]));
+    const names = new Map(group.members.map((each) => [each.id, memberName(each)]));
     return group.offsets.map(([topic, partition, offset, end, owner, lag]) => ({ topic, partition, offset, end, owner: names.get(owner) ?? owner, lag }));
   },
 };
@@ -34,6 +37,11 @@ const SHARE = {
   readers: { key: "members", label: "Members", width: "90px", phone: false, num: true, cell: (row) => count(row.members) },
   rows: (group) => group.offsets.map(([topic, partition, offset, end, members, lag, error]) => ({ topic, partition, offset, end, members, lag, error })),
 };
+
+// Members often share a client id, such as rdkafka. Only their own ids differ.
+const memberName = ({ id, instance }) => (instance ? `${instance} (static)` : id);
+const memberCell = (name, title = name) => h("span", { class: "member", title }, name);
+const topicLink = (row) => h("a", { class: "name", href: topicAddress(row.topic), title: row.topic }, row.topic);
 
 function assignment(member) {
   const topics = new Map();
@@ -48,11 +56,11 @@ function memberTable(life, kind) {
   return new Table({
     label: "Members", life, short: true, fixed: true, key: (row) => row.id,
     columns: [
-      { key: "client", label: "Client", width: "minmax(0, 1fr)", cell: (row) => h("span", { class: "name", title: row.client }, row.client) },
-      { key: "id", label: "Member", width: "minmax(0, 2fr)", phone: false, cell: (row) => h("span", { class: "mono muted", title: row.id }, row.instance ? `${row.instance} (static)` : row.id) },
-      { key: "host", label: "Host", width: "minmax(0, 0.8fr)", cell: (row) => h("span", { class: "mono muted" }, row.host) },
+      { key: "client", label: "Client", width: "minmax(0, 1fr)", phone: false, cell: (row) => h("span", { class: "name", title: row.client }, row.client) },
+      { key: "id", label: "Member", width: "minmax(0, 2fr)", cell: (row) => memberCell(memberName(row), row.id) },
+      { key: "host", label: "Host", width: "minmax(0, 0.8fr)", phoneWidth: "minmax(0, 1fr)", cell: (row) => h("span", { class: "mono muted" }, row.host) },
       ...kind.memberColumns,
-      { key: "partitions", label: "Partitions", width: "84px", num: true, cell: (row) => count(row.partitions) },
+      { key: "partitions", label: "Partitions", width: "84px", phoneWidth: "68px", num: true, cell: (row) => count(row.partitions) },
     ],
     empty: empty("This group has no members", kind.noMembers),
   });
@@ -63,7 +71,7 @@ function offsetTable(life, kind) {
     label: "Offsets", life, short: false, key: (row) => `${row.topic}-${row.partition}`, order: "-lag",
     foot: (rows) => plural(rows.length, "partition"),
     columns: [
-      { key: "topic", label: "Topic", width: "minmax(0, 2fr)", cell: (row) => h("a", { class: "name", href: topicAddress(row.topic) }, row.topic) },
+      { key: "topic", label: "Topic", width: "minmax(0, 2fr)", cell: topicLink, phoneCell: (row) => twoLines(topicLink(row), row.owner) },
       { key: "partition", label: "Partition", width: "80px", phoneWidth: "58px", num: true },
       { key: "offset", label: kind.offset, width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.offset) },
       { key: "end", label: "End", width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.end) },
@@ -83,25 +91,13 @@ export async function show({ page, life, args, facts }) {
   let latest = null;
   let tables = null;
   const sections = h("div", { class: "sections" });
-  const tools = facts.write ? [
-    h("button", { type: "button", onclick: async () => (await import("./actions.js")).resetOffsets(id, latest, load) }, "Reset offsets"),
-    h("button", { type: "button", class: "danger", onclick: async () => (await import("./actions.js")).deleteGroup(id) }, "Delete group"),
-  ] : null;
+  const tools = facts.write ? [button("Reset offsets", () => resetOffsets(id, latest)), button("Delete group", () => deleteGroup(id), "danger")] : null;
+  const top = { crumb: ["Groups", "#/groups"], title: id };
   const sub = h("span");
-  replace(page, head({ crumb: ["Groups", "#/groups"], title: id, sub, tools }), notices.element, numbers, sections);
+  replace(page, head({ ...top, sub, tools }), notices.element, numbers, sections);
 
   async function load() {
-    try {
-      latest = await get("group", { id }, life.signal);
-    } catch (error) {
-      if (error.status === 404 || error.status === 403) {
-        replace(page, head({ crumb: ["Groups", "#/groups"], title: id }), empty(error.message, h("a", { href: "#/groups" }, "All groups")));
-        life.end();
-        return;
-      }
-      notices.failed(error);
-      return;
-    }
+    latest = await get("group", { id }, life.signal);
     const kind = latest.type === "share" ? SHARE : CONSUMER;
     if (tables?.kind !== kind) {
       tables = { kind, members: memberTable(life, kind), offsets: offsetTable(life, kind) };
@@ -118,11 +114,12 @@ export async function show({ page, life, args, facts }) {
     const strategy = latest.strategy === "-" ? null : latest.strategy || null;
     replace(sub, groupState(latest.state));
     notices.show([
+      ...notices.blockers(latest.transactions),
       latest.left_out ? ["warn", `Not shown: ${plural(latest.left_out, "more partition")}.`] : null,
       uncommitted ? ["warn", `Without a commit: ${plural(uncommitted, "partition")}. All their records count as lag.`] : null,
       failed.length ? ["warn", `The lag leaves out ${plural(failed.length, "partition")}: ${failed[0].error}`] : null,
     ]);
-    replace(numbers, stats([
+    update(numbers, stats([
       ["Lag", known.length ? atLeast(count(total(known.map((row) => row.lag))), isPartial) : NONE, kind.lag],
       ["Largest lag", known.length ? atLeast(count(worst), isPartial) : NONE, "one partition"],
       ["Members", count(latest.members.length), TYPES[latest.type]],
@@ -133,5 +130,5 @@ export async function show({ page, life, args, facts }) {
     tables.offsets.setRows(rows);
   }
 
-  await life.every(3000, load);
+  await pollOne({ page, life }, 3000, load, absent(top));
 }

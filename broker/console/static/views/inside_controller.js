@@ -1,6 +1,6 @@
 // The controller's queue, its events, and partitions and replicas that change their state.
 
-import { h, replace } from "../lib/dom.js";
+import { h, replace, update } from "../lib/dom.js";
 import { brokerName, count, duration, time } from "../lib/format.js";
 import { empty, note, stats } from "../lib/widgets.js";
 
@@ -31,10 +31,10 @@ export function make(facts) {
     elsewhere.hidden = controller.active || controller.controller < 0;
     if (!elsewhere.hidden) {
       const url = facts.peers?.[controller.controller];
-      replace(elsewhere, note("idle", `Broker ${controller.controller} is the controller; its console shows the events. `,
+      update(elsewhere, note("idle", `Broker ${controller.controller} is the controller; its console shows the events. `,
         url ? h("a", { href: `${url}#/internals/controller` }, "Open its console") : null));
     }
-    replace(numbers, stats([
+    update(numbers, stats([
       ["Controller", brokerName(controller.controller), controller.active ? "this broker" : "another broker", "text"],
       ["Epoch", count(controller.epoch), controller.active ? null : "as seen by this broker"],
       ["Processing", controller.state === "IDLE" ? "nothing" : controller.state.toLowerCase().replaceAll("_", " "), null, "text"],

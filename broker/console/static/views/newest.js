@@ -42,8 +42,7 @@ export function newestRecords(life, topic) {
     } catch (error) {
       isRefused = error.status === 403;
       replace(table.blank, empty("Nothing to show"));
-      // The page's own requests notice a login that has ended.
-      if (error.status !== 401) notices.failed(error);
+      notices.show([error.name !== "AbortError" && ["bad", error.message]]);
     }
     isReading = false;
   }

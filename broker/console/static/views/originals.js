@@ -1,10 +1,12 @@
 // Exports records and sends one again. The broker reads their bytes anew: the shown text may be cut or decoded.
 
 import { post } from "../lib/api.js";
+import { ticketFor } from "../lib/change.js";
+import { ask, field } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { count, plural } from "../lib/format.js";
 import { idOf } from "../lib/pager.js";
-import { ask, field, note, say } from "../lib/widgets.js";
+import { note, say } from "../lib/widgets.js";
 
 const isUncommitted = (row) => row.transaction === "aborted" || row.transaction === "pending";
 
@@ -31,12 +33,13 @@ export function sendAgain(source, row, done) {
     title: `Send offset ${count(row.offset)} again`, action: "Send",
     text: "The new record has the same key, value and headers, byte for byte, and the current time.",
     fields: [topic, partition, isUncommitted(row) ? note("warn", `This record is ${row.transaction}. Every consumer will see the new one.`) : null],
-    send: async (data) => {
-      const stored = await post("resend-record", {
+    send: async (data, change) => {
+      const target = data.get("topic").trim();
+      const stored = await change("resend-record", {
         ...source, partition: row.partition, offset: row.offset,
-        to_topic: data.get("topic").trim(), to_partition: data.get("partition") === "" ? -1 : Number(data.get("partition")),
-      });
-      say(`Produced to partition ${stored.partition} of ${data.get("topic")} at offset ${count(stored.offset)}.`);
+        to_topic: target, to_partition: data.get("partition") === "" ? -1 : Number(data.get("partition")),
+      }, ticketFor(target));
+      say(`Produced to partition ${stored.partition} of ${target} at offset ${count(stored.offset)}.`);
       done();
     },
   });

@@ -1,13 +1,17 @@
 // The cluster at a glance: numbers, and a row for each broker.
 
 import { get, session } from "../lib/api.js";
-import { h, replace } from "../lib/dom.js";
+import { h, replace, update } from "../lib/dom.js";
 import { atLeast, brokerName, bytes, count, NONE, plural } from "../lib/format.js";
+import { poll } from "../lib/live.js";
 import { address } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { head, Notices, state, stats, tag } from "../lib/widgets.js";
+import { button, head, Notices, state, stats, tag } from "../lib/widgets.js";
+import { addFault, clearFaults } from "./faults.js";
 
 export const title = "Overview";
+// The cluster's metadata names an offline broker only if it has replicas. So the page adds those that it has seen.
+const known = new Set();
 
 export async function show({ page, life, facts }) {
   const numbers = h("div");
@@ -26,47 +30,45 @@ export async function show({ page, life, facts }) {
       { key: "size", label: "Size", width: "90px", phone: false, num: true, value: (row) => sizes?.brokers[row.id] ?? null, cell: (row) => atLeast(bytes(sizes?.brokers[row.id]), sizes?.partial_brokers?.includes(row.id)) },
     ],
   });
-  const faultButton = (label, name) => h("button", { type: "button", onclick: async () => (await import("./faults.js"))[name](load) }, label);
-  const tools = facts.faults && facts.write ? [faultButton("Add fault", "addFault"), faultButton("Clear faults", "clearFaults")] : null;
+  const tools = facts.faults && facts.write ? [button("Add fault", addFault), button("Clear faults", clearFaults)] : null;
   replace(page, head({ title: "Overview", sub, tools }), notices.element, numbers, h("section", { class: "section" }, h("h2", null, "Brokers"), table.element),
     peers(facts));
 
   async function load() {
-    try {
-      const seen = await get("overview", null, life.signal);
-      const faults = facts.faults ? (await session()).faults ?? [] : [];
-      const away = seen.brokers.filter((broker) => !broker.alive).map((broker) => broker.id);
-      notices.show([
-        away.length ? ["bad", `${away.length === 1 ? "Broker" : "Brokers"} ${away.join(", ")} ${away.length === 1 ? "is" : "are"} offline. Leadership has moved to other brokers where an in-sync replica was available.`] : null,
-        seen.controller < 0 ? ["bad", "The cluster has no controller at the moment."] : null,
-        ...notices.waits(seen.waits),
-        ...(sizes?.damage ?? []).map(([isServed, text]) => [isServed ? "bad" : "warn", ...text.split("`")]),
-        ...faults.map((text) => ["warn", "An injected fault is active: ", text, ". To remove it, run ", "odradek dev faults clear"]),
-      ]);
-      sub.textContent = `Cluster ${seen.cluster_id}`;
-      replace(numbers, stats([
-        ["Brokers", count(seen.brokers.length - away.length), away.length ? `${away.length} offline` : "all online", away.length ? "bad" : null],
-        ["Controller", brokerName(seen.controller), seen.controller < 0 ? "none elected" : null, "text"],
-        ["Topics", count(seen.topics), "including internal"],
-        ["Partitions", count(seen.partitions), plural(seen.brokers.reduce((sum, broker) => sum + broker.replicas, 0), "replica")],
-        ["Under-replicated", count(seen.under_replicated), seen.under_replicated ? "not all in sync" : "all in sync", seen.under_replicated ? "warn" : null],
-        ["Without a leader", count(seen.offline), seen.offline ? "unavailable" : "all have a leader", seen.offline ? "bad" : null],
-      ]));
-      table.setRows(seen.brokers);
-    } catch (error) {
-      notices.failed(error);
-    }
+    const seen = await get("overview", null, life.signal);
+    const faults = facts.faults ? (await session()).faults ?? [] : [];
+    const brokers = withAbsent(seen.brokers, facts);
+    const away = brokers.filter((broker) => !broker.alive).map((broker) => broker.id);
+    notices.show([
+      away.length ? ["bad", `${away.length === 1 ? "Broker" : "Brokers"} ${away.join(", ")} ${away.length === 1 ? "is" : "are"} offline. Leadership has moved to other brokers where an in-sync replica was available.`] : null,
+      seen.controller < 0 ? ["bad", "The cluster has no controller at the moment."] : null,
+      notices.silent(Object.fromEntries(Object.entries(sizes?.silent ?? {}).filter(([id]) => !away.includes(Number(id)))), "sizes"),
+      ...notices.waits(seen.waits),
+      ...(sizes?.damage ?? []).map(([isServed, text]) => [isServed ? "bad" : "warn", ...text.split("`")]),
+      ...faults.map((text) => ["warn", "An injected fault is active: ", text, ". To remove it, run ", "odradek dev faults clear"]),
+    ]);
+    sub.textContent = `Cluster ${seen.cluster_id}`;
+    update(numbers, stats([
+      ["Brokers", count(brokers.length - away.length), away.length ? `${away.length} offline` : "all online", away.length ? "bad" : null],
+      ["Controller", brokerName(seen.controller), seen.controller < 0 ? "none elected" : null, "text"],
+      ["Topics", count(seen.topics), "including internal"],
+      ["Partitions", count(seen.partitions), plural(seen.brokers.reduce((sum, broker) => sum + broker.replicas, 0), "replica")],
+      ["Under-replicated", count(seen.under_replicated), seen.under_replicated ? "not all in sync" : !seen.offline && "all in sync", seen.under_replicated ? "warn" : null],
+      ["Without a leader", count(seen.offline), seen.offline ? "unavailable" : "all have a leader", seen.offline ? "bad" : null],
+    ]));
+    table.setRows(brokers);
   }
 
-  await life.every(4000, load);
-  life.every(20000, async () => {
-    try {
-      sizes = await get("sizes", null, life.signal);
-      table.refresh();
-    } catch {
-      sizes = null;
-    }
+  await poll(life, 4000, load);
+  poll(life, 20000, async () => {
+    sizes = await get("sizes", null, life.signal).catch(() => null);
+    table.refresh();
   });
+}
+
+function withAbsent(brokers, facts) {
+  for (const id of [...brokers.map((each) => each.id), ...Object.keys(facts.peers ?? {}).map(Number)]) known.add(id);
+  return [...known].sort((a, b) => a - b).map((id) => brokers.find((each) => each.id === id) ?? { id, alive: false, leaders: 0, replicas: 0 });
 }
 
 function brokerState(row) {

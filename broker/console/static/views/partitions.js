@@ -3,9 +3,10 @@
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { count, plural } from "../lib/format.js";
+import { poll } from "../lib/live.js";
 import { current, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { choice, empty, filter, head, leader, Notices, replicas, state, tabs } from "../lib/widgets.js";
+import { choice, empty, filter, head, leader, replicas, state, tabs } from "../lib/widgets.js";
 import { TABS } from "./topics.js";
 
 export const title = "Partitions";
@@ -13,7 +14,6 @@ const KINDS = [["", "All partitions"], ["behind", "Under-replicated"], ["offline
 
 export async function show({ page, main, life }) {
   main.className = "fixed";
-  const notices = new Notices();
   let partitions = [];
   const table = new Table({
     label: "Partitions", life, key: (row) => `${row.topic}-${row.partition}`, open: (row) => topicAddress(row.topic, { tab: "partitions" }),
@@ -31,26 +31,28 @@ export async function show({ page, main, life }) {
   });
   const draw = () => table.setRows(chosen(partitions));
   replace(page, head({ title: "Topics", tools: [filter(life, "Filter by topic", draw), choice(life, "Which partitions", "kind", KINDS, draw)] }),
-    tabs(TABS, "partitions"), notices.element, table.element);
-  await life.every(8000, async () => {
-    try {
-      const found = await get("partitions", null, life.signal);
-      partitions = found.partitions.map(([name, partition, leads, epoch, replicas, isr]) => ({ topic: found.names[name], partition, leader: leads, epoch, replicas, isr }));
-      notices.show([]);
-      draw();
-    } catch (error) {
-      notices.failed(error);
-    }
+    tabs(TABS, "partitions"), table.element);
+  await poll(life, 8000, async () => {
+    const found = await get("partitions", null, life.signal);
+    partitions = found.partitions.map(([name, partition, leads, epoch, replicas, isr]) => ({ topic: found.names[name], partition, leader: leads, epoch, replicas, isr }));
+    draw();
   });
 }
 
-const trouble = (row) => (row.leader < 0 ? 3 : row.isr.length < row.replicas.length ? 2 : row.leader !== row.replicas[0] ? 1 : 0);
+// The overview and `odradek cluster health` count in the same way: a partition whose only replica is offline has no
+// leader, but is not under-replicated.
+export const TROUBLES = {
+  offline: (row) => row.leader < 0,
+  behind: (row) => row.isr.length < row.replicas.length,
+  moved: (row) => row.leader >= 0 && row.leader !== row.replicas[0],
+};
+const trouble = (row) => (TROUBLES.offline(row) ? 3 : TROUBLES.behind(row) ? 2 : Number(TROUBLES.moved(row)));
 
 function chosen(partitions) {
   const { parameters } = current();
   const word = (parameters.get("q") ?? "").toLowerCase();
-  const wanted = { behind: (n) => n >= 2, offline: (n) => n === 3, moved: (n) => n === 1 }[parameters.get("kind") ?? ""];
-  return partitions.filter((row) => row.topic.toLowerCase().includes(word) && (!wanted || wanted(trouble(row))));
+  const wanted = TROUBLES[parameters.get("kind")];
+  return partitions.filter((row) => row.topic.toLowerCase().includes(word) && (!wanted || wanted(row)));
 }
 
 export function partitionState(row) {

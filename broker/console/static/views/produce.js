@@ -1,9 +1,11 @@
 // The dialog that produces one record.
 
-import { post } from "../lib/api.js";
+import { get } from "../lib/api.js";
+import { ticketFor } from "../lib/change.js";
+import { ask, field, STAY } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { bytes, count } from "../lib/format.js";
-import { ask, field, say } from "../lib/widgets.js";
+import { Notices, say } from "../lib/widgets.js";
 
 const FORMATS = [["text", "Text"], ["hex", "Hex"], ["schema", "JSON with a schema"], ["null", "Null"]];
 const utf8 = new TextEncoder();
@@ -13,22 +15,31 @@ export function produceRecord({ topic, partition = -1, maxBytes, schemas, schema
   const key = part("Key", 1, "Empty: no key", schemas && schemaFields("Key", topic, schema));
   const value = part("Value", 5, "", schemas && schemaFields("Value", topic, schema));
   const headers = headerList();
+  const notices = new Notices();
+  // Until the registry has said which parts have a schema, nothing is sent.
+  let lookup = schemas && get("subjects").then(({ subjects }) => {
+    for (const each of [key, value]) each.offer(subjects.map(([name]) => name));
+    return true;
+  }, (error) => {
+    notices.show([["warn", `It is not known whether this topic has a schema. ${error.message}`]]);
+    return false;
+  }).finally(() => { lookup = null; });
   ask({
     title: `Produce a record to ${topic}`, action: "Produce",
     text: `Key, value and headers may have up to ${bytes(maxBytes)} together.`,
-    fields: [key.element, value.element, headers.element,
+    fields: [notices.element, key.element, value.element, headers.element,
       field("Partition (empty: by the key's hash, or any without a key)", { name: "partition", type: "number", min: 0, value: partition < 0 ? "" : partition })],
-    send: async (data) => {
+    send: async (data, change) => {
+      if (lookup && !await lookup) return STAY;
       const [k, v, list] = [key.read(), value.read(), headers.read()];
       const size = list.reduce((sum, each) => sum + utf8.encode(each.name + each.value).length, k.size + v.size);
       if (size > maxBytes) throw new Error(`The record has ${count(size)} bytes; the console produces at most ${count(maxBytes)}.`);
-      const stored = await post("produce-record", {
+      const stored = await change("produce-record", {
         topic, partition: data.get("partition") === "" ? -1 : Number(data.get("partition")),
         key: k.text || null, key_format: k.format, value: v.text, value_format: v.format, headers: list, ...k.schema, ...v.schema,
-      });
+      }, ticketFor(topic));
       say(`Produced to partition ${stored.partition} at offset ${count(stored.offset)}.`);
-      // Not awaited: a failure to reload must not look like a failure to produce.
-      done();
+      done?.();
     },
   }).querySelector("textarea").focus();
 }
@@ -41,16 +52,26 @@ function schemaFields(label, topic, schema) {
   const version = input("version", { placeholder: "Latest version", inputmode: "numeric", value: given?.version });
   const message = input("message", { placeholder: "Protobuf message (empty: the first)" });
   const read = () => ({ [`${name}_subject`]: subject.value, [`${name}_version`]: version.value.trim() || null, [`${name}_message`]: message.value.trim() });
-  return { element: h("div", { class: "produce-schema" }, subject, version, message), isChosen: Boolean(given), read };
+  return { element: h("div", { class: "produce-schema" }, subject, version, message), subject: subject.value, isChosen: Boolean(given), read };
 }
 
 function part(label, rows, placeholder, schema) {
   const input = h("textarea", { "aria-label": label, rows, placeholder, spellcheck: "false", autocapitalize: "none" });
-  const format = h("select", { "aria-label": `${label} format`, onchange: adjust },
+  const format = h("select", { "aria-label": `${label} format`, onchange: () => ((isUntouched = false), adjust()) },
     FORMATS.filter(([key]) => schema || key !== "schema").map(([key, text]) => h("option", { value: key, selected: key === "schema" && schema.isChosen }, text)));
+  const warning = h("p", { class: "warn" }, `This topic has a ${label.toLowerCase()} schema. Consumers that use it cannot read a ${label.toLowerCase()} without one.`);
+  let isUntouched = true;
+  let isRegistered = false;
   adjust();
 
+  function offer(subjects) {
+    isRegistered = subjects.includes(schema.subject);
+    if (isRegistered && isUntouched) format.value = "schema";
+    adjust();
+  }
+
   function adjust() {
+    warning.hidden = !isRegistered || format.value !== "text";
     input.disabled = format.value === "null";
     if (schema) schema.element.hidden = format.value !== "schema";
   }
@@ -64,7 +85,7 @@ function part(label, rows, placeholder, schema) {
     return { text, format: "hex", size: Math.ceil(text.length / 2) };
   }
 
-  return { element: h("div", { class: "produce-part" }, h("div", { class: "produce-label" }, label, format), schema ? schema.element : null, input), read };
+  return { element: h("div", { class: "produce-part" }, h("div", { class: "produce-label" }, label, format), schema ? schema.element : null, input, warning), read, offer };
 }
 
 function headerList() {

@@ -3,8 +3,8 @@
 import { h } from "../lib/dom.js";
 import { digits } from "../lib/exact.js";
 import { bytes } from "../lib/format.js";
-import { empty } from "../lib/widgets.js";
-import { showList, twoLines } from "./access.js";
+import { empty, twoLines } from "../lib/widgets.js";
+import { showList } from "./access.js";
 
 export const title = "Quotas";
 const TYPES = [["user", "user"], ["client-id", "client id"], ["ip", "IP"]];

@@ -1,7 +1,7 @@
 // What records are wanted: fields whose values stand in the address.
 
 import { h, replace } from "../lib/dom.js";
-import { integer } from "../lib/exact.js";
+import { instant, number, toLocal, toUtc } from "../lib/inputs.js";
 import { current, setParameters } from "../lib/router.js";
 import { say } from "../lib/widgets.js";
 
@@ -20,8 +20,8 @@ export function question() {
     key_format: get("keys", "auto"), value_format: get("values", "auto"),
   };
   const value = get("value");
-  if (wanted.start === "offset") wanted.value = integer(value);
-  if (wanted.start === "time") wanted.value = Date.parse(value) || 0;
+  if (wanted.start === "offset") wanted.value = number(value, "an offset");
+  if (wanted.start === "time") wanted.value = instant(value);
   if (wanted.key_format === "avro" || wanted.value_format === "avro") wanted.schema = sessionStorage.getItem(SCHEMA) ?? "";
   return wanted;
 }
@@ -68,28 +68,28 @@ export function form(life, { names, ask, hasRegistry }) {
     const type = isTime ? "datetime-local" : "number";
     if (value.type !== type) {
       value.type = type;
-      value.value = get("value");
+      value.value = isTime ? toLocal(get("start") === "time" ? get("value") : "") : get("value");
     }
-    if (isTime) value.step = "1";
-    else value.min = "0";
+    value.step = isTime && value.value.includes(".") ? "any" : "1";
+    if (!isTime) value.min = "0";
     const formats = [element.elements.keys.value, element.elements.values.value];
     schemaLine.hidden = !formats.includes("avro");
   }
 
   function listPartitions() {
     const chosen = partition.value;
-    const number = partitions.get(topic.value) ?? 0;
-    replace(partition, h("option", { value: "-1" }, "All"), Array.from({ length: number }, (_, each) => h("option", { value: String(each) }, each)));
+    const length = partitions.get(topic.value) ?? 0;
+    replace(partition, h("option", { value: "-1" }, "All"), Array.from({ length }, (_, each) => h("option", { value: String(each) }, each)));
     partition.value = [...partition.options].some((option) => option.value === chosen) ? chosen : "-1";
   }
 
   function write() {
     const { elements } = element;
     const plain = { topic: topic.value.trim(), partition: partition.value === "-1" ? "" : partition.value,
-      start: start.value === "end" ? "" : start.value, value: place.hidden ? "" : value.value,
+      start: start.value === "end" ? "" : start.value, value: place.hidden ? "" : start.value === "time" ? toUtc(value.value) : value.value,
       key: elements.key.value, text: elements.text.value, header: elements.header.value, field: elements.field.value.trim(),
       keys: elements.keys.value === "auto" ? "" : elements.keys.value, values: elements.values.value === "auto" ? "" : elements.values.value,
-      committed: elements.committed.checked ? "1" : "", record: "" };
+      committed: elements.committed.checked ? "1" : "", record: "", page: "" };
     setParameters(plain);
   }
 
@@ -114,15 +114,13 @@ export function form(life, { names, ask, hasRegistry }) {
     isFiltered: () => Boolean(get("key") || get("text") || get("header") || get("field")),
     busy: (on) => { button.disabled = on; },
     load: async () => {
-      try {
-        const found = await names();
-        partitions = new Map(found);
-        replace(list, found.map(([name]) => h("option", { value: name })));
-        listPartitions();
-        partition.value = get("partition", "-1");
-      } catch (error) {
-        if (error.status === 401) throw error;
-      }
+      // The form works without the list of names.
+      const found = await names().catch(() => null);
+      if (!found) return;
+      partitions = new Map(found);
+      replace(list, found.map(([name]) => h("option", { value: name })));
+      listPartitions();
+      partition.value = get("partition", "-1");
     },
   };
 }

@@ -1,13 +1,16 @@
 // The record browser. Everything that is asked for stands in the address; contents are text and never anything else.
 
-import { get } from "../lib/api.js";
+import { get, isOutage } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { integer } from "../lib/exact.js";
 import { count, plural } from "../lib/format.js";
-import { idOf, Pager } from "../lib/pager.js";
+import { poll, refresh } from "../lib/live.js";
+import { idOf, Pager, placeOf, placeText } from "../lib/pager.js";
 import { current, setParameters } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, Notices, say } from "../lib/widgets.js";
+import { exportRecords, sendAgain } from "./originals.js";
+import { produceRecord } from "./produce.js";
 import { detail } from "./record.js";
 import { form, question } from "./record_form.js";
 import { COLUMNS, warnings } from "./record_rows.js";
@@ -39,27 +42,34 @@ export async function show({ page, main, life, facts }) {
   const stop = h("button", { type: "button", hidden: true, onclick: () => (setLive(false), running?.controller.abort()) }, "Stop");
   const progress = h("progress", { hidden: true, "aria-label": "Progress" });
   const said = h("span", { class: "muted said-found", role: "status" });
+  const resume = h("button", { type: "button", hidden: true, onclick: goOn }, "Go on");
   const controls = form(life, { names: topicNames, hasRegistry: facts.schema_registry, ask: () => (hideRecord(), ask("anew")) });
   const save = h("button", { type: "button", class: "push", disabled: true, title: "Download the listed records as JSON Lines", onclick: exportRows }, "Export");
   const produce = facts.write ? h("button", { type: "button", disabled: true, onclick: openProduce }, "Produce record") : null;
   replace(page, head({ title: "Records" }), controls.element, notices.element, exportNotices.element,
-    h("div", { class: "tools" }, live, older, newer, stop, progress, said, save, produce),
+    h("div", { class: "tools" }, live, older, newer, stop, progress, h("div", { class: "found" }, said, resume), save, produce),
     h("div", { class: "records" }, table.element, aside));
 
   async function topicNames() {
     return (await get("topics", null, life.signal)).topics.map(([name, , partitions]) => [name, partitions]);
   }
 
-  async function openProduce() {
-    const { topic, partition } = question();
-    (await import("./produce.js")).produceRecord({ topic, partition, maxBytes: facts.max_record_bytes, schemas: facts.schema_registry, done: () => isLive() || ask("anew") });
+  function openProduce() {
+    const { parameters } = current();
+    produceRecord({ topic: parameters.get("topic"), partition: Number(parameters.get("partition") ?? -1), maxBytes: facts.max_record_bytes, schemas: facts.schema_registry, done: showProduced });
+  }
+
+  function showProduced() {
+    if (isLive()) return;
+    setParameters({ page: "" });
+    ask("anew");
   }
 
   async function exportRows() {
     save.disabled = isExporting = true;
     const [source, rows] = [pager.source, [...pager.rows]];
     try {
-      const warning = await (await import("./originals.js")).exportRecords(source, rows, life.signal);
+      const warning = await exportRecords(source, rows, life.signal);
       exportNotices.show([warning && ["warn", warning]]);
     } catch (error) {
       if (error.name !== "AbortError") exportNotices.show([["bad", `Nothing was exported. ${error.message}`]]);
@@ -73,16 +83,36 @@ export async function show({ page, main, life, facts }) {
   function setLive(on) {
     setParameters({ live: on ? "1" : "" });
     live.setAttribute("aria-pressed", String(on));
-    if (on) follow();
+    if (on) refresh();
+    else if (pager?.last && !running) draw("done");
   }
 
   async function follow() {
     if (!isLive() || running || !current().parameters.get("topic")) return;
-    await ask(pager?.last ? "tail" : "anew");
+    const failure = await ask(pager?.last ? "tail" : "anew", true);
+    if (failure && isOutage(failure)) throw failure;
   }
 
-  // `how` is "anew", "older", "newer" or "tail".
-  async function ask(how) {
+  const isNewestFirst = () => pager.wanted.start === "end";
+
+  // Whether new records would move or push out rows that the user is reading.
+  function isHeld() {
+    const { scrollTop, scrollHeight, clientHeight } = table.body;
+    const selection = getSelection();
+    const isBusy = !aside.hidden || (!selection.isCollapsed && table.body.contains(selection.anchorNode)) || (table.here > 0 && table.body === document.activeElement);
+    return isNewestFirst() ? isBusy || scrollTop > 0 : pager.isFull && (isBusy || scrollTop + clientHeight < scrollHeight - 1);
+  }
+
+  function goOn() {
+    close();
+    getSelection().removeAllRanges();
+    table.move(isNewestFirst() ? 0 : Infinity);
+    live.focus();
+    refresh();
+  }
+
+  // `how` is "anew", "older", "newer" or "tail". Resolves to the failure, if any. A poll reports an outage itself.
+  async function ask(how, isPolled) {
     if (life.signal.aborted) return;
     running?.controller.abort();
     const mine = { how, controller: new AbortController(), isSlow: false };
@@ -94,7 +124,6 @@ export async function show({ page, main, life, facts }) {
     if (running !== mine || life.signal.aborted) return;
     running = null;
     const isStopped = failure?.name === "AbortError";
-    if (failure?.status === 401) location.reload();
     if (pager?.last) {
       draw(failure ? (isStopped ? "stopped" : "failed") : "done");
       document.body.dataset.records = `${pager.rows.length} ${how}`;
@@ -107,7 +136,8 @@ export async function show({ page, main, life, facts }) {
       else blank("Choose a topic", "Its records appear here: newest first, or starting at an offset or a time.");
       drawTools();
     }
-    if (failure && !isStopped) notices.show([["bad", failure.message]]);
+    if (failure && !isStopped && !(isPolled && isOutage(failure))) notices.show([["bad", failure.message]]);
+    return failure;
   }
 
   async function read(how, signal) {
@@ -115,14 +145,14 @@ export async function show({ page, main, life, facts }) {
       pager = null;
       if (produce) produce.disabled = !current().parameters.get("topic");
       const wanted = question();
-      if (wanted.topic) pager = new Pager(wanted, () => draw("running"));
+      if (wanted.topic) pager = new Pager(wanted, () => draw("running"), placeOf(current().parameters.get("page")));
     }
     drawTools();
     if (how !== "tail") {
       await pager?.turn(how === "anew" ? null : how, signal);
       return;
     }
-    await pager.tail(signal);
+    await pager.tail(signal, { isHeld, maySkip: isNewestFirst() && !controls.isFiltered() });
     for (const row of await pager.settle(signal)) if (!aside.hidden && aside.dataset.record === idOf(row)) openRecord(row);
   }
 
@@ -144,11 +174,14 @@ export async function show({ page, main, life, facts }) {
     const isFiltered = controls.isFiltered();
     if (pager.wasRecreated && !rows.includes(openRow)) hideRecord();
     notices.show(warnings(pager));
-    said.textContent = isFiltered
-      ? `${rows.length && !pager.found ? "No more records" : plural(pager.found, "record")} found in ${count(pager.scanned)} scanned${extent(pager, state)}`
+    setParameters({ page: placeText(pager.place) });
+    resume.hidden = !(isLive() && pager.hasNewer && isHeld());
+    const summary = isFiltered
+      ? `${rows.length && !pager.found ? "No more records" : plural(pager.found, "record")} found in ${count(pager.scanned)} scanned${extent(pager, state, isLive())}`
       : `${plural(rows.length, "record")} of ${plural(pager.offsets, "offset")}`;
+    said.textContent = summary + (isLive() ? pace(pager, !resume.hidden) : "");
     if (!rows.length) blank(...absence(pager, state, isFiltered));
-    table.setRows(pager.wanted.start === "end" ? [...rows].reverse() : rows);
+    table.setRows(isNewestFirst() ? [...rows].reverse() : rows);
     drawTools();
   }
 
@@ -165,7 +198,7 @@ export async function show({ page, main, life, facts }) {
     openRow = row;
     setParameters({ record: idOf(row) });
     const { source } = pager;
-    const resend = async () => (await import("./originals.js")).sendAgain(source, row, () => isLive() || ask("anew"));
+    const resend = () => sendAgain(source, row, showProduced);
     const load = () => pager.whole(row.partition, row.offset, life.signal);
     detail(aside, row, { load, close, resend: facts.write && !row.unreadable ? resend : null });
     aside.parentElement.classList.add("open");
@@ -199,19 +232,26 @@ export async function show({ page, main, life, facts }) {
   live.setAttribute("aria-pressed", String(isLive()));
   await controls.load();
   const wanted = current().parameters.get("record");
-  const first = ask("anew").then(() => openLinked(wanted)).catch((error) => notices.failed(error));
+  const first = ask("anew").then(() => openLinked(wanted)).catch((error) => error.name === "AbortError" || notices.show([["bad", error.message]]));
   // A search can take long, and the view is usable meanwhile.
   if (!controls.isFiltered()) await first;
-  life.every(TAIL_MS, follow);
+  poll(life, TAIL_MS, follow);
 }
 
 // How far a search has come. It claims the end only if every partition was read.
-function extent({ last, hasMore, isBackward, progress }, state) {
+function extent({ last, hasMore, isBackward, progress }, state, isLive) {
   if (state === "running") return `, searching (${Math.floor(100 * progress)} %)`;
   if (state !== "done") return `, stopped at ${Math.floor(100 * progress)} %`;
   if (last.left_out || Object.keys(last.problems).length) return ", not in all partitions";
-  if (hasMore) return "";
+  if (hasMore) return isLive && !isBackward ? "" : `. More to search: press ${isBackward ? "Older" : "Newer"}`;
   return isBackward ? ", back to the oldest" : ", to the end";
+}
+
+// Whether Live shows the newest records.
+function pace({ behind, hasSkipped }, isHeld) {
+  if (isHeld) return `. Live waits while you read: it is ${plural(behind, "offset")} behind`;
+  if (behind > 0) return `. Live is ${plural(behind, "offset")} behind`;
+  return hasSkipped ? ". Live skipped records to keep up; Older shows them" : "";
 }
 
 function absence({ last, hasMore, offsets, isBackward }, state, isFiltered) {

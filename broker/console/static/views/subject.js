@@ -4,8 +4,10 @@ import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { indented, stringify } from "../lib/exact.js";
 import { count, NONE } from "../lib/format.js";
+import { poll } from "../lib/live.js";
 import { current, subjectAddress, topicAddress } from "../lib/router.js";
 import { empty, head, note, stats, tabs } from "../lib/widgets.js";
+import { produceRecord } from "./produce.js";
 import { inBlocks } from "./record.js";
 
 export const title = "Subject";
@@ -24,15 +26,14 @@ export async function show({ page, life, args: { name }, facts }) {
   replace(page, head(top), h("p", { class: "loading" }, "Loading …"));
   // A version never changes, so the request is repeated only during an outage.
   let isSettled = false;
-  await life.every(RETRY_MS, async () => {
+  await poll(life, RETRY_MS, async () => {
     if (isSettled) return;
     try {
       draw(page, top, await get("subject", question, life.signal), isDiff, facts);
       isSettled = true;
     } catch (error) {
-      if (error.name === "AbortError") return;
-      if (error.status === 401 || error.status === undefined) throw error;
-      isSettled = error.status > 0 && error.status < 500;
+      if (![400, 403, 404].includes(error.status)) throw error;
+      isSettled = true;
       replace(page, head(top), note("bad", error.message));
     }
   });
@@ -46,7 +47,7 @@ function draw(page, top, found, isDiff, facts) {
     h("select", { "aria-label": label, onchange: ({ target }) => { location.hash = subjectAddress(name, next(target.value)); } },
       chosen === null ? h("option", { selected: true, disabled: true }, NONE) : null,
       versions.toReversed().map((each) => h("option", { value: each, selected: each === chosen }, each === versions.at(-1) ? `${each} (latest)` : each))));
-  const produce = async () => (await import("./produce.js")).produceRecord({ topic, maxBytes: facts.max_record_bytes, schemas: true, schema: { subject: name, version }, done() {} });
+  const produce = () => produceRecord({ topic, maxBytes: facts.max_record_bytes, schemas: true, schema: { subject: name, version } });
 
   replace(page,
     head({ ...top, tools: [

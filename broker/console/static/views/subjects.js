@@ -3,9 +3,10 @@
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { count, NONE, plural } from "../lib/format.js";
+import { poll } from "../lib/live.js";
 import { current, subjectAddress, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { empty, filter, head, Notices } from "../lib/widgets.js";
+import { empty, filter, head } from "../lib/widgets.js";
 
 export const title = "Schemas";
 
@@ -15,7 +16,6 @@ export async function show({ page, main, life, facts }) {
     return;
   }
   main.className = "fixed";
-  const notices = new Notices();
   const loading = h("p", { class: "loading" }, "Loading …");
   let all = [];
   const table = new Table({
@@ -32,15 +32,12 @@ export async function show({ page, main, life, facts }) {
     table.setRows(all.filter((row) => row.name.toLowerCase().includes(word)));
   };
   table.element.hidden = true;
-  replace(page, head({ title, tools: [filter(life, "Filter subjects", draw)] }), notices.element, loading, table.element);
-  await life.every(15000, async () => {
+  replace(page, head({ title, tools: [filter(life, "Filter subjects", draw)] }), loading, table.element);
+  await poll(life, 15000, async () => {
     try {
       all = (await get("subjects", null, life.signal)).subjects.map(([name, topic]) => ({ name, topic }));
-      notices.show([]);
       table.element.hidden = false;
       draw();
-    } catch (error) {
-      notices.failed(error);
     } finally {
       loading.remove();
     }

@@ -1,16 +1,19 @@
 // One topic: its newest records, partitions, consumers and configuration.
 
 import { get } from "../lib/api.js";
-import { h, replace } from "../lib/dom.js";
+import { h, replace, update } from "../lib/dom.js";
 import { largest, minus, total } from "../lib/exact.js";
 import { atLeast, bytes, count, duration, NONE, plural } from "../lib/format.js";
+import { poll, pollOne } from "../lib/live.js";
 import { address, current, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { empty, head, leader, Notices, replicas, stats, tabs } from "../lib/widgets.js";
+import { absent, button, empty, head, leader, Notices, replicas, stats, tabs } from "../lib/widgets.js";
+import { addPartitions, alterConfig, deleteRecords, deleteTopic, emptyTopic } from "./actions.js";
 import { configTable } from "./configs.js";
 import { consumerTable } from "./consumers.js";
 import { newestRecords } from "./newest.js";
-import { partitionState } from "./partitions.js";
+import { partitionState, TROUBLES } from "./partitions.js";
+import { produceRecord } from "./produce.js";
 import { throughput } from "./throughput.js";
 
 export const title = "Topic";
@@ -44,53 +47,47 @@ export async function show({ page, life, args, facts }) {
   });
   const { columns } = table.options;
   const tieredColumns = columns.flatMap((column) => (column.key === "size" ? [{ ...column, label: "Local size" }, ...TIER_COLUMNS] : column));
-  const configs = configTable(life, () => latest?.configs, facts.write ? async (row) => (await import("./actions.js")).alterConfig(name, row, load) : null);
+  const configs = configTable(life, () => latest?.configs, facts.write ? (row) => alterConfig(name, row) : null);
   const consumers = tab === "consumers" ? consumerTable(life, name) : null;
   const newest = tab === "records" ? newestRecords(life, name) : null;
   const rates = throughput();
-  const produce = facts.write ? h("button", { type: "button", onclick: async () => (await import("./produce.js")).produceRecord({ topic: name, maxBytes: facts.max_record_bytes, schemas: facts.schema_registry, done: load }) }, "Produce record") : null;
-  const tools = [
-    h("a", { class: "button", href: address("/records", { topic: name, start: "end" }) }, "Records"),
-    produce,
-    facts.write ? h("button", { type: "button", onclick: async () => (await import("./actions.js")).deleteRecords(name, latest, load) }, "Delete records") : null,
-    facts.write ? h("button", { type: "button", onclick: async () => (await import("./actions.js")).emptyTopic(name, load) }, "Empty topic") : null,
-    facts.write ? h("button", { type: "button", class: "danger", onclick: async () => (await import("./actions.js")).deleteTopic(name) }, "Delete topic") : null,
+  // The dialogs need what the first response says of the topic.
+  const action = (label, open, kind) => Object.assign(button(label, () => open(name, latest), kind), { disabled: true });
+  const additions = [
+    action("Produce record", () => produceRecord({ topic: name, maxBytes: facts.max_record_bytes, schemas: facts.schema_registry })),
+    action("Add partitions", addPartitions),
   ];
+  const actions = [...additions, action("Delete records", deleteRecords), action("Empty topic", emptyTopic), action("Delete topic", deleteTopic, "danger")];
+  const tools = [h("a", { class: "button", href: address("/records", { topic: name, start: "end" }) }, "Records"), facts.write && actions];
+  const top = { crumb: ["Topics", "#/topics"], title: name };
   const sub = h("span", { class: "mono faint" });
-  replace(page, head({ crumb: ["Topics", "#/topics"], title: name, sub, tools }), notices.element, numbers, rates.element,
+  replace(page, head({ ...top, sub, tools }), notices.element, numbers, rates.element,
     tabs(TABS.map(([key, label]) => [key, label, topicAddress(name, { tab: key === "records" ? "" : key })]), tab),
     tab === "configs" ? configs.element : (newest ?? consumers ?? table).element);
   async function load() {
     const askedAt = performance.now();
-    try {
-      latest = await get("topic", { name }, life.signal);
-    } catch (error) {
-      if (error.status === 404 || error.status === 403) {
-        replace(page, head({ crumb: ["Topics", "#/topics"], title: name }), empty(error.message, h("a", { href: "#/topics" }, "All topics")));
-        life.end();
-        return;
-      }
-      notices.failed(error);
-      return;
-    }
+    latest = await get("topic", { name }, life.signal);
     const { partitions } = latest;
     const known = partitions.filter((each) => each.first !== null && each.end !== null);
     const sum = (of) => atLeast(bytes(total(partitions.map((row) => of(row) ?? 0))), partitions.some((row) => (of(row) ?? null) === null));
     const isSized = partitions.some((row) => row.copies.length);
     const isTiered = partitions.some((row) => "upload_lag" in row);
     const sized = partitions.filter((row) => (row.remote_size ?? null) !== null);
-    const behind = partitions.filter((row) => row.isr.length < row.replicas.length).length;
+    const behind = partitions.filter(TROUBLES.behind).length;
+    const offline = partitions.filter(TROUBLES.offline).length;
+    const troubles = [behind && `${count(behind)} under-replicated`, offline && `${count(offline)} without a leader`].filter(Boolean);
     sub.textContent = latest.internal ? "internal topic" : "";
-    notices.show([...notices.waits(latest.waits), notices.silent(latest.silent, "sizes and lags")]);
-    replace(numbers, stats([
+    notices.show([...notices.waits(latest.waits), ...notices.blockers(latest.transactions), notices.silent(latest.silent, "sizes and lags")]);
+    update(numbers, stats([
       ["Partitions", count(partitions.length), plural(Math.max(0, ...partitions.map((row) => row.replicas.length)), "replica") + " each"],
       ["Offsets held", known.length ? atLeast(count(total(known.map((row) => minus(row.end, row.first)))), known.length < partitions.length) : NONE, known.length < partitions.length ? `of ${plural(known.length, "partition")}` : "from first to end"],
       [isTiered ? "Local size" : "Size", isSized ? sum(sizeOf) : NONE, isSized ? "of one replica" : "needs Describe on the cluster"],
       isTiered && ["Remote size", sized.length ? sum((row) => row.remote_size) : NONE, sized.length < partitions.length ? `of ${plural(sized.length, "partition")}` : "in the store"],
       isTiered && ["Upload lag", sum((row) => row.upload_lag), "in closed segments"],
-      ["In sync", count(partitions.length - behind), behind ? `${count(behind)} under-replicated` : "all partitions", behind ? "warn" : null],
+      ["In sync", count(partitions.filter((row) => !TROUBLES.behind(row) && !TROUBLES.offline(row)).length), troubles.join(", ") || "all partitions", offline ? "bad" : behind ? "warn" : null],
     ]));
-    if (produce) produce.hidden = latest.internal;
+    for (const each of actions) each.disabled = false;
+    for (const each of additions) each.hidden = latest.internal;
     rates.add(latest, askedAt);
     const wanted = isTiered ? tieredColumns : columns;
     if (table.options.columns !== wanted) {
@@ -103,8 +100,9 @@ export async function show({ page, life, args, facts }) {
     newest?.load(partitions);
   }
 
-  await life.every(4000, load);
-  if (consumers) await life.every(10000, consumers.load);
+  await pollOne({ page, life }, 4000, load, absent(top));
+  // The topic's own poll says if it does not exist.
+  if (consumers) await poll(life, 10000, () => consumers.load().catch((error) => error.status === 404 || Promise.reject(error)));
 }
 
 const copyOf = (row, id) => row.copies.find(([broker]) => broker === id);

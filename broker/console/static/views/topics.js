@@ -3,9 +3,11 @@
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { atLeast, bytes, count, plural } from "../lib/format.js";
+import { poll } from "../lib/live.js";
 import { current, setParameters, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { choice, empty, filter, head, Notices, state, tabs } from "../lib/widgets.js";
+import { choice, empty, filter, head, state, tabs } from "../lib/widgets.js";
+import { createTopic } from "./actions.js";
 
 export const title = "Topics";
 export const TABS = [["topics", "Topics", "#/topics"], ["partitions", "Partitions", "#/partitions"]];
@@ -14,7 +16,6 @@ const RECORDS = "End offsets minus first offsets. Compacted records and transact
 
 export async function show({ page, main, life, facts }) {
   main.className = "fixed";
-  const notices = new Notices();
   let topics = [];
   let sizes = null;
   let records = null;
@@ -36,28 +37,23 @@ export async function show({ page, main, life, facts }) {
   const tools = [
     filter(life, "Filter by name", draw),
     choice(life, "Which topics", "kind", KINDS, draw),
-    facts.write ? h("button", { type: "button", onclick: async () => (await import("./actions.js")).createTopic(load) }, "Create topic") : null,
+    facts.write ? h("button", { type: "button", onclick: createTopic }, "Create topic") : null,
   ];
-  replace(page, head({ title: "Topics", tools }), tabs(TABS, "topics"), notices.element, table.element);
+  replace(page, head({ title: "Topics", tools }), tabs(TABS, "topics"), table.element);
 
   async function load() {
-    try {
-      const found = await get("topics", null, life.signal);
-      topics = found.topics.map(([name, internal, partitions, factor, under, offline]) => ({ name, internal, partitions, factor, under, offline }));
-      notices.show([]);
-      draw();
-    } catch (error) {
-      notices.failed(error);
-    }
+    const found = await get("topics", null, life.signal);
+    topics = found.topics.map(([name, internal, partitions, factor, under, offline]) => ({ name, internal, partitions, factor, under, offline }));
+    draw();
   }
 
-  await life.every(5000, load);
+  await poll(life, 5000, load);
   const totals = async (question) => {
     const found = await get(question, null, life.signal).catch(() => null);
     return found && { topics: new Map(Object.entries(found.topics)), partial: new Set(found.partial) };
   };
-  life.every(10000, async () => ((records = await totals("record-counts")), life.signal.aborted || table.refresh()));
-  life.every(20000, async () => ((sizes = await totals("sizes")), life.signal.aborted || table.refresh()));
+  poll(life, 10000, async () => ((records = await totals("record-counts")), life.signal.aborted || table.refresh()));
+  poll(life, 20000, async () => ((sizes = await totals("sizes")), life.signal.aborted || table.refresh()));
 }
 
 const totalOf = (totals, row) => totals?.topics.get(row.name) ?? null;

@@ -3,7 +3,8 @@
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { count, NONE, plural } from "../lib/format.js";
-import { address, current } from "../lib/router.js";
+import { poll } from "../lib/live.js";
+import { current, transactionAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { choice, empty, filter, head, Notices, state } from "../lib/widgets.js";
 
@@ -14,7 +15,7 @@ export async function show({ page, main, life }) {
   main.className = "fixed";
   const notices = new Notices();
   let found = [];
-  const open = (row) => address(`/transactions/${encodeURIComponent(row.id)}`);
+  const open = (row) => transactionAddress(row.id);
   const table = new Table({
     label: "Transactions", life, key: (row) => row.id, open,
     foot: (rows) => (rows.length === found.length ? plural(rows.length, "transactional id") : `${count(rows.length)} of ${plural(found.length, "transactional id")}`),
@@ -29,15 +30,11 @@ export async function show({ page, main, life }) {
   });
   const draw = () => table.setRows(chosen(found));
   replace(page, head({ title: "Transactions", tools: [filter(life, "Filter by id", draw), choice(life, "Which states", "kind", KINDS, draw)] }), notices.element, table.element);
-  await life.every(4000, async () => {
-    try {
-      const answer = await get("transactions", null, life.signal);
-      found = answer.transactions.map(([id, producer, name, coordinator]) => ({ id, producer, state: name, coordinator }));
-      notices.show([notices.silent(answer.silent, "transactions")]);
-      draw();
-    } catch (error) {
-      notices.failed(error);
-    }
+  await poll(life, 4000, async () => {
+    const answer = await get("transactions", null, life.signal);
+    found = answer.transactions.map(([id, producer, name, coordinator]) => ({ id, producer, state: name, coordinator }));
+    notices.show([notices.silent(answer.silent, "transactions")]);
+    draw();
   });
 }
 

@@ -1,0 +1,46 @@
+// A change says what happened, and happens once. Every change goes through a `sender`.
+
+import { ApiError, isOutage, post, session } from "./api.js";
+import { stringify } from "./exact.js";
+import { refresh } from "./live.js";
+
+const PROBE_MS = 5000;
+const CHANGE_MS = 20_000;
+
+// A function that makes changes for one dialog. Until a change has succeeded, sending it again repeats the same
+// attempt, which the broker recognizes. `ticket()` may add fields to an attempt before it is first sent.
+export function sender() {
+  const attempts = new Map();
+  return async (name, body, ticket) => {
+    const key = name + stringify(body);
+    let isSent = false;
+    try {
+      // A browser does not say whether a failed request has left it, so a harmless one goes first.
+      if (!(await session(PROBE_MS)).in) throw new ApiError(401, "login", "The session had ended.");
+      const attempt = attempts.get(key) ?? { change_id: crypto.getRandomValues(new Uint32Array(4)).join("-"), ...await ticket?.() };
+      isSent = true;
+      const result = await post(name, { ...body, ...attempt }, null, CHANGE_MS).catch((error) => {
+        if (isOutage(error) && !isDefinite(error)) attempts.set(key, { ...attempt, repeated: 1 });
+        throw error;
+      });
+      attempts.delete(key);
+      return result;
+    } catch (error) {
+      throw new Error(outcome(error, isSent, attempts.has(key)));
+    } finally {
+      if (isSent) refresh();
+    }
+  };
+}
+
+// The broker gives these before it has asked the cluster for the change.
+const isDefinite = (error) => ["busy", "starting", "process", "registry"].includes(error.code);
+
+function outcome(error, isSent, isUnknown) {
+  if (isSent && isOutage(error) && !isDefinite(error)) return `Outcome unknown: the change may have been made. ${error.message} Pressing again does not make it twice.`;
+  const text = isOutage(error) || error.status === 401 ? `Not sent. ${error.message}` : error.message;
+  return isUnknown ? `${text} The outcome of the earlier attempt is still unknown.` : text;
+}
+
+// With a ticket, the partition's leader stores a record once, whatever happens to this broker.
+export const ticketFor = (topic) => () => post("produce-ticket", { topic }, null, CHANGE_MS);

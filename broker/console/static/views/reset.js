@@ -1,0 +1,66 @@
+// The dialog that resets a group's offsets: it previews them, and then sets exactly those.
+
+import { post } from "../lib/api.js";
+import { ask, STAY } from "../lib/dialog.js";
+import { h, replace } from "../lib/dom.js";
+import { stringify } from "../lib/exact.js";
+import { count, plural } from "../lib/format.js";
+import { instant, number } from "../lib/inputs.js";
+import { facts, note, say } from "../lib/widgets.js";
+
+const TARGETS = {
+  to_earliest: { label: "Earliest" },
+  to_latest: { label: "Latest" },
+  to_offset: { label: "An offset", field: "Offset", type: "number", read: (text) => number(text, "an offset") },
+  to_datetime: { label: "A time", field: "Time", type: "datetime-local", read: instant },
+  shift_by: { label: "Shift by a number of records", field: "Records", type: "number", read: (text) => number(text, "a number of records") },
+};
+const REDELIVERY = "All records from the new start offset on are delivered again, also those that were accepted. ";
+const MAX_SHOWN = 100;
+
+export function resetOffsets(group, latest) {
+  const topics = [...new Set((latest?.offsets ?? []).map(([topic]) => topic))];
+  const target = h("select", { name: "target" }, Object.entries(TARGETS).map(([key, { label }]) => h("option", { value: key }, label)));
+  const value = h("input", { name: "value", autocomplete: "off", step: 1 });
+  const place = h("label", { hidden: true }, h("span"), value);
+  const shown = h("div", { class: "section" });
+  let preview = null;
+  target.addEventListener("change", () => {
+    const { field, type } = TARGETS[target.value];
+    Object.assign(value, { type: type ?? "text", value: "" });
+    place.hidden = !field;
+    place.firstChild.textContent = field ?? "";
+  });
+  const dialog = ask({
+    title: `Reset offsets of ${group}`, action: "Continue", danger: true,
+    text: `The group must have no members. ${latest?.type === "share" ? REDELIVERY : ""}Continue previews the new offsets; press it again to set them.`,
+    fields: [
+      h("label", null, "Topic (empty: all of the group's topics)",
+        h("input", { name: "topic", list: "reset-topics", autocomplete: "off", placeholder: topics.join(", "), value: topics.length === 1 ? topics[0] : "" }),
+        h("datalist", { id: "reset-topics" }, topics.map((each) => h("option", { value: each })))),
+      h("label", null, "Reset to", target), place, shown,
+    ],
+    send: async (data, change) => {
+      const wanted = { group, topic: data.get("topic").trim(), target: target.value, value: TARGETS[target.value].read?.(value.value) };
+      if (preview?.key === stringify(wanted)) {
+        const { offsets } = await change("reset-offsets", { ...wanted, execute: 1, previewed: byTopic(preview.offsets) });
+        return say(`The offsets were reset in ${plural(offsets.length, "partition")}.`);
+      }
+      const { offsets } = await post("reset-offsets", wanted);
+      preview = { key: stringify(wanted), offsets };
+      replace(shown,
+        facts(offsets.slice(0, MAX_SHOWN).map(([partition, from, to, topic]) => [`${topic}-${partition}`, `${count(from)} → ${count(to)}`])),
+        offsets.length > MAX_SHOWN ? h("p", { class: "muted" }, `Not shown: ${plural(offsets.length - MAX_SHOWN, "more partition")}.`) : null,
+        note("warn", "Nothing has changed yet. Press Continue again to set these offsets."));
+      return STAY;
+    },
+  });
+  dialog.addEventListener("input", () => {
+    preview = null;
+    replace(shown);
+  });
+}
+
+function byTopic(rows) {
+  return [...Map.groupBy(rows, (row) => row[3])].map(([topic, own]) => ({ topic, offsets: Object.fromEntries(own.map(([partition, , to]) => [partition, to])) }));
+}
