@@ -71,8 +71,9 @@ def _opened(url: str | None, login: dict[str, Any], kafka: Mapping[str, str]) ->
     if url is None and (find := context.meta.get(DEV_REGISTRY)):
         settings = {name.removeprefix("kafka."): value for name, value in kafka.items()}
         with contextlib.suppress(CommandError):  # the dev cluster has none
-            url, defaults = find(kafka[BOOTSTRAP], settings, login["user"]) or (None, {})
-            login = {name: value or defaults.get(name) for name, value in login.items()}
+            if found := find(kafka[BOOTSTRAP], settings, login["user"]):
+                url, defaults = found
+                login = {name: value or defaults.get(name) for name, value in login.items()}
     if url is None:
         return None
     if not url.startswith(("http://", "https://")) or any("@" in urlsplit(each).netloc for each in url.split(",")):

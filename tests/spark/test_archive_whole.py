@@ -12,6 +12,10 @@ import odradek
 from odradek.schemas._admin import RegistryAdmin
 from odradek.schemas._identity import HEADER_NAMES
 from odradek.schemas.framing import frame_head
+from odradek.spark_jobs._driver import batches
+from odradek.spark_jobs._driver.session import Files
+from odradek.spark_jobs.backup import keeper
+from odradek.spark_jobs.backup.catalog import read_catalog
 from odradek.spark_jobs.backup.schema_ids import named_in
 from odradek.spark_jobs.jobs import archive, restore
 from tests.spark.test_archive import archived, source
@@ -88,6 +92,22 @@ def test_settings_and_groups_of_a_deleted_topic(spark, cluster, tmp_path):
     assert "left out retention.bytes=2000000, because it would delete restored records" in done.stderr
     found = [topic_config(cluster, topic, name) for name in (*settings, "retention.ms")]
     assert found == ["3000000", "LogAppendTime", "-1", "86400000"]
+
+
+def test_a_running_job_follows_groups_without_new_records(spark, cluster, tmp_path, monkeypatch):
+    topic, keep_up = make_topic(cluster, 1), keeper.Keeper.__call__
+
+    def until_it_is_seen(self):
+        keep_up(self)
+        if [each.offset for each in read_catalog(Files(spark, str(tmp_path)))[topic].commits] == [7]:
+            raise KeyboardInterrupt
+        if (tmp_path / "_odradek" / "checkpoint" / "commits" / "0").exists():
+            commit(cluster, topic, topic, {0: 7})
+
+    monkeypatch.setattr(batches, "_MEANWHILE_SECONDS", 1)
+    monkeypatch.setattr(keeper.Keeper, "__call__", until_it_is_seen)
+    with pytest.raises(KeyboardInterrupt):
+        archive.run(spark, str(tmp_path), source(cluster, topic), "1 second", compact=False)
 
 
 def test_the_ids_of_keys_values_and_headers(spark):
