@@ -112,7 +112,8 @@ def test_only_an_open_transaction_has_an_age(visit, cluster):
 
 
 def test_all_pages_count_under_replicated_partitions_alike(visit, cluster):
-    topic = cluster.create_topic(assignment=[(1,), (1,), (0, 1), (0,)])
+    topic = cluster.create_topic(assignment=[(1,), (1,), (0,), (0,)])
+    cluster.reassign(topic, 2, [0, 1])
     with stopped(cluster, 1):
         page = visit.open(f"/topics/{topic}?tab=partitions")
         expect(page.locator(".stat", has_text="In sync")).to_have_text("In sync11 under-replicated, 2 without a leader")
