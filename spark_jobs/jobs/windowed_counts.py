@@ -48,7 +48,8 @@ def _with_watermark(records: Any, delay: str) -> Any:
 
     The watermark follows a column of its own. Its metadata then makes Spark apply it to the records' timestamps.
     """
-    past = f"if(timestamp <= now() + {_CLOCK_SKEW}, least(timestamp, now()), timestamp_seconds(0)) AS past"
+    is_past = f"timestamp <= current_timestamp() + {_CLOCK_SKEW}"
+    past = f"if({is_past}, least(timestamp, current_timestamp()), timestamp_seconds(0)) AS past"
     marked = records.selectExpr("*", past).withWatermark("past", delay)
     return marked.withMetadata("timestamp", marked.schema["past"].metadata).drop("past")
 

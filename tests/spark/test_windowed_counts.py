@@ -63,3 +63,21 @@ def test_a_record_from_the_future_makes_no_other_late(spark, cluster, tmp_path, 
     run(*[(b"on time", -30)] * 100, (b"late", -90), (b"open", -1))
     found = {each["key"]: each["count"] for each in (json.loads(m.value()) for m in committed_records(cluster, output))}
     assert found == {"first": 1, "on time": 100} | ({"tomorrow": 1, "open": 1} if mode == "update" else {})
+
+
+def test_a_checkpoint_of_the_earlier_plan_continues(spark, cluster, tmp_path, monkeypatch):
+    topic, output = make_topic(cluster, 1), make_topic(cluster, 1)
+    server = {"kafka.bootstrap.servers": cluster.bootstrap}
+
+    def run(*records):
+        send(cluster, topic, records)
+        source, sink = {**server, "subscribe": topic, "startingOffsets": "earliest"}, {**server, "topic": output}
+        frame = windowed_counts.counts(spark, source, window="1 minute", slide=None, watermark="1 minute", by="key")
+        query = windowed_counts.start(frame, sink, mode="update", checkpoint=str(tmp_path), every=None)
+        assert query.awaitTermination(120)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(windowed_counts, "_with_watermark", lambda rows, delay: rows.withWatermark("timestamp", delay))
+        run(Record(b"k", b""))
+    run(Record(b"k", b""), Record(b"late", b"", 0, 1000))
+    assert [json.loads(each.value())["count"] for each in committed_records(cluster, output)] == [1, 2]
