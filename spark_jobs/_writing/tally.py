@@ -87,8 +87,9 @@ class Tallies:
 
 
 def _mixed(hashes: Hashes, more: Hashes) -> Hashes:
-    found = (hashes * _MIX) ^ more
-    return found ^ (found >> _SHIFT)
+    found: Hashes = (hashes * _MIX) ^ more
+    found ^= found >> _SHIFT
+    return found
 
 
 def _hashes(slices: Slices) -> Hashes:
@@ -107,4 +108,6 @@ def _header_hashes(headers: Headers) -> Hashes:
         found: Hashes = sums[ends] - sums[starts]
         return found
 
-    return by_row(pairs * np.arange(1, len(pairs) + 1, dtype=np.uint64)) - by_row(pairs) * starts.astype(np.uint64)
+    weighted = by_row(np.multiply(pairs, np.arange(1, len(pairs) + 1, dtype=np.uint64)))
+    weighted -= by_row(pairs) * starts.astype(np.uint64)
+    return weighted

@@ -35,8 +35,8 @@ class Memory:
         found, sizes = {name: self._size(name) for name in state.get(_NAMES, ())}, state.get(_SIZES, {})
         self.sizes = {name: size for name, size in found.items() if size and size == sizes.get(name, size)}
         if lost := min(found.keys() - self.sizes.keys(), default=None):
-            state = "damaged" if found[lost] else "missing"
-            where = f"{files.uri}/{DIRECTORY}/{lost} is {state}, which has the table's deleted and rejected keys"
+            fault = "damaged" if found[lost] else "missing"
+            where = f"{files.uri}/{DIRECTORY}/{lost} is {fault}, which has the table's deleted and rejected keys"
             if not may_be_lost:
                 raise click.ClickException(f"{where}. Restore it, or run once with --migrate to continue without them")
             say(f"{where}; continuing without them")
