@@ -267,7 +267,8 @@ def _whole(records: Any) -> Any:
     from pyspark.sql import functions as f
 
     kinds = {"key": "binary", "value": "binary", "headers": "array<struct<key:string,value:binary>>"}
-    return records.withColumns({name: f.lit(None).cast(kinds[name]) for name in kinds.keys() - set(records.columns)})
+    missing = sorted(kinds.keys() - set(records.columns))
+    return records.select("*", *(f.lit(None).cast(kinds[name]).alias(name) for name in missing))
 
 
 def summary(spark: Any, path: str) -> list[dict[str, Any]]:
