@@ -84,6 +84,12 @@ def typed_record(visit, topic):
     return dialog
 
 
+def test_a_refusal_from_before_the_login_does_not_end_the_new_session(visit):
+    page = logged_in(visit, *ADMIN)
+    assert page.locator(".table").count() == 1
+    assert page.locator(".login").count() == 0
+
+
 def test_a_restart_asks_for_a_login_and_keeps_what_was_typed(visit, cluster):
     topic = topic_with(cluster)
     dialog = typed_record(visit, topic)

@@ -1,6 +1,6 @@
 // Requests to the broker that this page came from.
 
-import { early } from "./early.js";
+import { early, forgetEarly } from "./early.js";
 import { parse, stringify } from "./exact.js";
 
 // Longer than the broker itself waits for the cluster.
@@ -80,6 +80,7 @@ export async function session(timeoutMs) {
   if (isOther) location.reload();
   const facts = isOther ? { in: false } : found;
   if (facts.in) user = facts.user;
+  else forgetEarly();
   // A response from before a login must not undo it.
   if (facts.in || sentWith === token) {
     token = facts.token ?? "";

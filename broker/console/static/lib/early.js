@@ -19,6 +19,10 @@ asked?.catch(() => {});
 export function early(question) {
   if (!asked || question !== name || performance.now() > FRESH_MS) return null;
   const found = asked;
-  asked = name = null;
+  forgetEarly();
   return found;
+}
+
+export function forgetEarly() {
+  asked = name = null;
 }
