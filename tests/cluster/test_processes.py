@@ -7,6 +7,7 @@ import shutil
 import signal
 import socket
 import threading
+from urllib.request import urlopen
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -14,7 +15,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from odradek.dev.processes import free_ports
 from odradek.network.client.cluster_client import ClusterClient
 from tests.support.certificates import Authority, of_listener, server_settings
-from tests.support.cluster import CLOCK, HOST
+from tests.support.cluster import CLOCK, HOST, SYNCS
 from tests.support.commands import run
 from tests.support.container import Container
 from tests.support.machines import STEP, Machine
@@ -308,3 +309,24 @@ def test_three_machines_lose_no_acknowledged_record(make_machines):
     load.verify()
     assert "__consumer_offsets" in metadata(servers).topics
     assert are_apart()
+
+
+def test_a_partition_whose_replicas_are_all_siblings_is_synced(make_machines):
+    (machine,) = make_machines(1)
+    machine.settings |= {**SYNCS, "odradek.replicas.share.machines": "true"}
+    machine.start(2)
+    create(machine.address, 2)
+    producer = Producer({"bootstrap.servers": machine.address})
+    for partition in range(PARTITIONS):
+        producer.produce("orders", b"v", partition=partition)
+    assert producer.flush(TIMEOUT_S) == 0
+
+    def syncs():
+        pages = (
+            urlopen(f"http://{HOST}:{port}/metrics").read().decode() for port in machine.ports[1 : 2 * STEP : STEP]
+        )
+        return sum(
+            float(count) for page in pages for count in re.findall(r"logflushrateandtimems_count\S* (\S+)", page)
+        )
+
+    eventually(lambda: syncs() >= PARTITIONS, syncs)
