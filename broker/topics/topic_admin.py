@@ -16,7 +16,7 @@ from odradek.broker.config._tiering import refuse_internal
 from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
-from odradek.broker.topics._default_replication import MIN_ISR, DefaultReplication
+from odradek.broker.topics._default_replication import FLUSH, MIN_ISR, DefaultReplication
 from odradek.broker.topics.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics, HasError
 from odradek.controller.zk.payloads import ReplicaAssignment
 from odradek.controller.zk.session import ZkError
@@ -207,7 +207,8 @@ class TopicAdmin:
                 validate_only=validate_only,
                 charge=charge,
             )
-            min_isr = self.defaults.min_isr_of(ReplicaAssignment(tuple(each)) for each in assignment.values())
+            defaults = {MIN_ISR: self.defaults.min_isr_of(ReplicaAssignment(tuple(it)) for it in assignment.values())}
+            defaults |= {FLUSH: 1} if self.defaults.are_synced(assignment.values()) else {}
         except Exception as error:
             code, message = _failure(error, f"creating topic {name}")
             return CreatableTopicResult(name=name, error_code=code, error_message=message, configs=[])
@@ -217,7 +218,7 @@ class TopicAdmin:
             topic_id=topic_id or ZERO_UUID,
             num_partitions=len(assignment),
             replication_factor=len(next(iter(assignment.values()))),
-            configs=[CreatableTopicConfigs(name=MIN_ISR, value=str(min_isr))],
+            configs=[CreatableTopicConfigs(name=name, value=str(value)) for name, value in defaults.items()],
         )
 
     def create_topic(

@@ -16,7 +16,7 @@ from odradek.spark_jobs.backup.settings import Extent
 from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
 from odradek.timer.plurals import counted
 
-# Restored records keep their timestamps, so the default retention would delete old ones within minutes.
+# Restored records keep their timestamps, so a broker's retention time could delete old ones within minutes.
 NEW_TOPIC_CONFIGS = {"retention.ms": "-1", "message.timestamp.type": "CreateTime"}
 _SIZE_LIMIT = "max.message.bytes"
 _KAFKAS_LIMIT = 1_048_588

@@ -56,7 +56,8 @@ TOPIC: dict[str, str] = {
     "retention.bytes": "Maximum size of each partition before its oldest segments are deleted, in bytes; -1 means no "
     "limit. Applies to the delete policy.",
     "retention.ms": "How long a segment is retained after its latest record timestamp, in ms; -1 means no limit. "
-    "Applies to the delete policy.",
+    "Applies to the delete policy. If no retention time is set, it counts from the segment's last write if that is "
+    "later.",
     "segment.bytes": "Size at which a new segment is rolled, in bytes. Only closed segments are deleted or compacted.",
     "segment.index.bytes": "Maximum size of a segment's offset or time index, in bytes. A new segment is rolled when "
     "an index is full.",

@@ -55,7 +55,7 @@ def test_a_topic_config_is_confirmed_once_it_is_applied(zk):
     store(zk, "topics/topic", {"retention.ms": "-1"})
     assert not checked.confirms()
     assert checked.reloaded == ["topics/topic"]
-    assert checked.confirms(retention_ms=-1)
+    assert checked.confirms(retention_ms=-1, retains_from_arrival=False)
 
 
 @pytest.mark.parametrize("entity", ["brokers/1", "brokers/<default>"])

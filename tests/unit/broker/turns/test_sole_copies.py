@@ -8,9 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from odradek.broker.config.view import Source
 from odradek.log._disk import path_of
 from odradek.log.config import MAX_INT64
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
@@ -215,6 +218,20 @@ def test_an_explicit_flush_messages_syncs_as_in_kafka(broker, disk, acks):
     assert results(third) == [(NONE, 2)]
     assert results(*send(broker, write(topic, acks))) == [(NONE, 3)]
     assert disk.syncs_of(topic) == 1
+
+
+def test_the_syncs_are_described_as_flush_messages(broker):
+    def flushes(configs):
+        return [(each.value, each.config_source) for each in configs if each.name.endswith("messages")]
+
+    def described(kind, name):
+        resource = DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=None)
+        return flushes(broker.call(DescribeConfigsRequest(resources=[resource]), 4).results[0].configs)
+
+    topic = CreatableTopic(name="validated", num_partitions=1, replication_factor=1)
+    (created,) = broker.call(CreateTopicsRequest(topics=[topic], validate_only=True), 5).topics
+    assert flushes(created.configs) == described(2, new_topic(broker)) == described(4, "1") == [("1", Source.DEFAULT)]
+    assert described(2, new_topic(broker, {"flush.messages": "7"})) == [("7", Source.TOPIC)]
 
 
 def test_a_dynamic_setting_with_the_default_value_ends_the_syncs_until_it_is_deleted(broker, disk):
