@@ -11,6 +11,7 @@ import contextlib
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from odradek.spark_jobs._offsets.planning import NO_END, Offsets, Range, open_ended
@@ -44,6 +45,8 @@ class BatchTask(InputPartition):
         super().__init__(None)
         self.share = share
         self.planned = planned
+        self.told: Offsets = {}
+        """The open transactions that the driver has warned of. The task warns of those that began later."""
 
 
 class OdradekReader(FilteredReader):
@@ -51,25 +54,27 @@ class OdradekReader(FilteredReader):
 
     def __init__(self, options: Mapping[str, str]) -> None:
         self._options = ReadOptions.parse(options, streaming=False)
-        self._told: Offsets = {}
-        """The open transactions that the driver has warned of. A task warns of those that began later."""
         if self._options.single_query:
             self._enable_pushdown()
 
     def partitions(self) -> Sequence[InputPartition]:
         options = self._options
         Contact(options.bootstrap_servers).start_query()
+        stops: dict[Partition, int] = {}
         with _metadata(options) as metadata:
-            ranges = self._bounds.narrow(plan_batch(metadata, options, on_stop=self._warn), metadata)
+            ranges = self._bounds.narrow(plan_batch(metadata, options, on_stop=stops.update), metadata)
             parts = divided(metadata, options, ranges)
         shares = open_ended(parts)
         planned = frozenset((share.topic, share.partition) for share in shares)
         each = [BatchTask(shares[0] if shares else None, planned), *map(BatchTask, shares[1:])]
+        self._warn({}, stops)
+        each[0].told = stops
+        for task, share in zip(each[1:], shares[1:], strict=True):
+            task.told = {place: stops[place] for place in stops.keys() & {(share.topic, share.partition)}}
         return packed(each, [part.size for part in parts] or [0], options)
 
-    def _warn(self, stops: Offsets) -> None:
-        warn_of({each: at for each, at in stops.items() - self._told.items() if self._bounds.wants(*each)})
-        self._told = {**self._told, **stops}
+    def _warn(self, told: Offsets, stops: Offsets) -> None:
+        warn_of({each: at for each, at in stops.items() - told.items() if self._bounds.wants(*each)})
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         for _, batches in self.read_by_range(partition):
@@ -82,9 +87,8 @@ class OdradekReader(FilteredReader):
         filters = self._bounds.filters
         Contact(self._options.bootstrap_servers).set()  # the driver has planned this task
         with worker_task(), _metadata(self._options) as metadata:
-            for ranges in (
-                each for part in parts for each in ranges_of_task(metadata, self._options, part, self._warn)
-            ):
+            plans = (ranges_of_task(metadata, self._options, part, partial(self._warn, part.told)) for part in parts)
+            for ranges in chain.from_iterable(plans):
                 ids = metadata.topic_ids({each.topic for each in ranges})
                 for each in self._bounds.narrow(ranges, metadata):
                     task = RangePartition(each, metadata.leader(each.topic, each.partition), ids.get(each.topic))

@@ -1,5 +1,6 @@
 """By default our readers leave out aborted transactions, stop at an open one, and say so."""
 
+import copy
 import json
 
 import pytest
@@ -98,7 +99,8 @@ def test_kafkas_console_consumer_keeps_its_default(cluster, held, capfd):
 
 
 def read(reader):
-    batches = (batch for task in reader.partitions() for batch in reader.read(task))
+    in_task = copy.copy(reader)  # Spark pickles it before it plans
+    batches = (batch for task in reader.partitions() for batch in in_task.read(task))
     return [value.decode() for batch in batches for value in batch["value"].to_pylist()]
 
 
@@ -120,6 +122,17 @@ def test_a_batch_read_of_spark(cluster, held, caplog, options, values, is_held):
         read(batch.OdradekReader({"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": held, **given})) == values
     )
     assert caplog.text.count(notice(held)) == int(is_held)
+
+
+def test_a_reused_plan_warns_of_a_transaction_that_began_later(cluster, caplog):
+    batch = pytest.importorskip("odradek.spark_jobs._reading.batch")
+    topic = cluster.create_topic(configs={"retention.ms": "-1"})
+    reader = batch.OdradekReader({"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic})
+    (task,) = reader.partitions()
+    producer = write_transactions(cluster, topic)
+    assert sum(each.num_rows for each in reader.read(task)) == len(COMMITTED)
+    producer.abort_transaction(60)
+    assert caplog.text.count(notice(topic)) == 1
 
 
 def test_the_segments_format(cluster, held, caplog):
