@@ -192,7 +192,6 @@ MOVED = {
     "spark_jobs.jobs.connect_files": "spark_jobs._driver.connect_files",
     "spark_jobs.jobs.delta": "spark_jobs.tables.delta",
     "spark_jobs.jobs.html": "spark_jobs.jobs._html",
-    "spark_jobs.jobs.isolation": "spark_jobs._driver.isolation",
     "spark_jobs.jobs.session": "spark_jobs._driver.session",
     "spark_jobs.loop_compiler": "spark_jobs._loops.loop_compiler",
     "spark_jobs.options": "spark_jobs._settings.options",
