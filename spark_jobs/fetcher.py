@@ -17,8 +17,8 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.fetch import PartitionData
+from odradek.spark_jobs._offsets.open_transactions import warn_of
 from odradek.spark_jobs._offsets.planning import Range
-from odradek.spark_jobs._reading.open_transactions import warn_of
 from odradek.spark_jobs._settings.options import EARLIEST, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.timer.clock import Clock, pause

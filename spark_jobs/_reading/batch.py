@@ -14,9 +14,9 @@ from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING
 
+from odradek.spark_jobs._offsets.open_transactions import warn_of
 from odradek.spark_jobs._offsets.planning import NO_END, Offsets, Range, open_ended
 from odradek.spark_jobs._offsets.resolve import TopicMetadata, latest, resolve
-from odradek.spark_jobs._reading.open_transactions import warn_of
 from odradek.spark_jobs._reading.packing import packed, unpacked
 from odradek.spark_jobs._reading.pushdown import FilteredReader
 from odradek.spark_jobs._reading.row_filter import RowFilter

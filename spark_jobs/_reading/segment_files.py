@@ -25,7 +25,7 @@ from odradek.log.files.txn_index import TransactionIndex
 from odradek.log.producers.producer_snapshot import SNAPSHOT_SUFFIX, read_snapshot
 from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
-from odradek.spark_jobs._reading.open_transactions import warn_of
+from odradek.spark_jobs._offsets.open_transactions import warn_of
 from odradek.spark_jobs._reading.pushdown import Bounds
 from odradek.spark_jobs.decode import walk
 from odradek.spark_jobs.decode.decoder import CONTROL, TRANSACTIONAL, CorruptBatchError, Decoder, is_abort

@@ -11,6 +11,7 @@ import logging
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from odradek.spark_jobs._offsets.open_transactions import StreamWatch
 from odradek.spark_jobs._offsets.planning import (
     GROUP_REPORT,
     OffsetJson,
@@ -22,7 +23,6 @@ from odradek.spark_jobs._offsets.planning import (
 )
 from odradek.spark_jobs._offsets.position import INITIAL, Position
 from odradek.spark_jobs._offsets.resolve import TopicMetadata, earliest, latest, named_in, resolve
-from odradek.spark_jobs._reading.open_transactions import StreamWatch
 from odradek.spark_jobs._reading.packing import DRIVER_TIMEOUT_MS, PackingHint, is_for_driver, read_on_driver
 from odradek.spark_jobs._reading.tasks import read_range, tasks
 from odradek.spark_jobs._settings.options import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions
