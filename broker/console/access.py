@@ -8,13 +8,12 @@ and what a browser itself says about where a request comes from is believed when
 from __future__ import annotations
 
 import hmac
-import ipaddress
 from collections.abc import Iterable
 from http import HTTPStatus
 
 from odradek.broker.http.messages import HttpRequest
-from odradek.network._hosts import address_of, is_own_host
 from odradek.network._hosts import host_name as host_name
+from odradek.network._hosts import is_loopback, is_own_host
 
 OFF, LOOPBACK, ANYBODY = "off", "loopback", "any"
 TOKEN_HEADER = "x-odradek-token"
@@ -62,14 +61,6 @@ class Doorkeeper:
     def knows(self, host: str) -> bool:
         """Whether a Host header is ours."""
         return is_own_host(host, self._hosts)
-
-
-def is_loopback(peer: str) -> bool:
-    """Whether an address is this machine's own, also as an IPv4 one within IPv6."""
-    address = address_of(peer)
-    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
-        return address.ipv4_mapped.is_loopback
-    return address is not None and address.is_loopback
 
 
 def is_https(request: HttpRequest) -> bool:
