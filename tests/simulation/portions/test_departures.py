@@ -10,7 +10,6 @@ from odradek.broker.api import update_metadata
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication._leader import isr_changes
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.controller import _portions
 from odradek.controller._ballots import Ballots
@@ -204,12 +203,13 @@ def test_the_next_controller_completes_what_one_has_written_but_not_announced(si
 
 def run_earlier_followers(site):
     """Like Apache Kafka, they fetch from a leader that their metadata do not list, until they get another."""
-    step, make_followers = ReplicaFetcher.step, RoleChanges._make_followers
+    make_followers = RoleChanges._make_followers
 
     def with_leaders(roles, part, changes):
         return make_followers(roles, part, [each for each in changes if each.state.leader != NO_LEADER])
 
-    site.patch(ReplicaFetcher, "step", lambda fetcher: setattr(fetcher, "_is_listed", None) or step(fetcher))
+    for _, fetcher in chain(*(site.manager(each).fetchers._fetchers.values() for each in (2, 3))):
+        site.patch(fetcher, "_is_listed", None)
     site.patch(RoleChanges, "_make_followers", with_leaders)
 
 
