@@ -39,6 +39,7 @@ def test_an_archive_continues_by_offsets(spark, cluster, tmp_path, monkeypatch):
     shutil.copytree(state / "checkpoint", saved)
     shutil.rmtree(state / "checkpoint")
     more()
+    assert len(archived(spark, path)) == 10
     shutil.rmtree(state / "checkpoint")
     shutil.copytree(saved, state / "checkpoint")
     with monkeypatch.context() as patch:  # after its batch, and before it notes that
