@@ -201,11 +201,11 @@ class Controller(ControllerRequests):
     def _controller_changed(self) -> None:
         self._core.enqueue("ControllerChange", ControllerState.CONTROLLER_CHANGE, self._maybe_resign)
 
-    def _reelect(self) -> None:
+    def _reelect(self, has_returned: bool = False) -> None:
         self._maybe_resign()
-        self._elect()
+        self._elect(has_returned)
 
-    def _elect(self) -> None:
+    def _elect(self, has_returned: bool = False) -> None:
         config, context = self._config, self.context
         self._follow_znode()
         if self._active_id != NO_CONTROLLER:
@@ -219,7 +219,7 @@ class Controller(ControllerRequests):
             )
             self._active_id = config.broker_id
             logger.info("Broker %d is the controller now, epoch %d", config.broker_id, context.epoch)
-            self._failover()
+            self._failover(has_returned)
         except ControllerMovedError as error:
             logger.info("Not controller: %s", error)
             self._maybe_resign()
@@ -229,8 +229,12 @@ class Controller(ControllerRequests):
             logger.exception("Resigning: initialization as controller failed")
             self._move_controller()
 
-    def _failover(self) -> None:
-        """Take over: handlers first, then reads, so that no change in between is missed."""
+    def _failover(self, has_returned: bool) -> None:
+        """Take over: handlers first, then reads, so that no change in between is missed.
+
+        The survey lists the brokers, and followers leave a leader that it omits. A broker that `has_returned` from an
+        expiry has states to write before it can replace that leader, so it asks only after those.
+        """
         zk, context, core = self._zk, self.context, self._core
         context.absences.expect()
         self._features.setup()
@@ -244,8 +248,12 @@ class Controller(ControllerRequests):
         zk.delete_isr_changes(zk.isr_change_names(), core.fence)
         self._brokers.take_over()
         self._channels.start(context.brokers.values())
-        (survey := Survey(core)).ask_all()  # the brokers respond while the partitions are read
+        survey = Survey(core)
+        if not has_returned:
+            survey.ask_all()  # the brokers respond while the partitions are read
         make_up_for(context, zk, void_declared(core, self._topics.load()))
+        if has_returned:
+            survey.ask_all()
         self._brokers.watch(context.brokers)
         waiting, ineligible = self._pending_deletions()
         self._deletion.init(waiting, ineligible)
@@ -405,7 +413,7 @@ class Controller(ControllerRequests):
         epoch = self._registration.attempt()
         if epoch is not None:
             self._on_new_broker_epoch(epoch)
-            self._reelect()
+            self._reelect(has_returned=True)
 
     def _register(self) -> int:
         version = self._config.registration_json_version

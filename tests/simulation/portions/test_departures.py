@@ -277,6 +277,15 @@ def test_followers_go_on_if_the_controller_dies_after_stopping_them_and_the_lead
         site.touch(partition)
 
 
+def test_followers_stay_with_a_late_leader_while_a_controller_makes_up_for_the_returns(site):
+    site.delay(ZkClient, "set_partition_states", 3_000)
+    site.delay_session(1, 12_000)
+    for number in site.up:
+        site.cluster.zookeeper.expire(site.cluster.brokers[number].session.session_id)
+    site.pause(1_500)
+    assert site.write(b"replicated", acks=-1, wait_ms=500).codes == set()
+
+
 def test_a_follower_goes_on_when_its_leader_is_listed_again(site):
     core = site.active._core
 
