@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from operator import attrgetter
 
@@ -113,7 +113,10 @@ def over_size(log: PartitionLog, limit: int) -> Breach:
 def retained_from_ms(config: LogConfig, segment: LogSegment) -> int:
     """The time from which `retention.ms` counts. Raises `OSError`."""
     timestamp = segment.largest_timestamp
-    return max(timestamp, segment.modified_ms) if config.retains_from_arrival else timestamp
+    if config.retains_from_arrival:
+        with suppress(FileNotFoundError):  # removed by hand, which says nothing about the disk
+            return max(timestamp, segment.modified_ms)
+    return timestamp
 
 
 def _older_than(log: PartitionLog, limit: int, time_of: Callable[[LogSegment], int]) -> Breach:

@@ -71,6 +71,15 @@ def test_the_default_counts_from_the_later_of_timestamp_and_arrival(tmp_path: Pa
     assert delete_old_segments(log) == 1
 
 
+@pytest.mark.parametrize(("age_ms", "deleted"), [(0, 0), (1001, 1)])
+def test_a_segment_file_that_was_removed_by_hand_fails_no_directory(tmp_path: Path, age_ms: int, deleted: int) -> None:
+    harness, log = filled(tmp_path, 4, retention_ms=1000, retains_from_arrival=True)
+    harness.tick(age_ms)
+    log.active_segment.set_modified(harness.clock.wall_ms())
+    os.unlink(log.segments[0].path)
+    assert (delete_old_segments(log), harness.failures) == (deleted, [])
+
+
 def test_time(tmp_path: Path) -> None:
     harness, log = filled(tmp_path, 10, retention_ms=1000)
     harness.tick(1000)
