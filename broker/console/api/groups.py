@@ -89,7 +89,9 @@ def group(client: ClusterClient, question: Question) -> Any:
         committed = {} if found.is_share else positions or committed_offsets(client, name)
         coordinator = client.coordinator(name).id
     except CommandError as error:
-        raise Problem(HTTPStatus.FORBIDDEN, "group", str(error)) from None
+        # The page asks again after any failure but a denial.
+        status = HTTPStatus.FORBIDDEN if "_AUTHORIZATION_FAILED)" in str(error) else HTTPStatus.SERVICE_UNAVAILABLE
+        raise Problem(status, "group", str(error)) from None
     if not found.exists and not committed:
         raise Problem(HTTPStatus.NOT_FOUND, "group", "There is no such group.")
     owners = {tp: member.member_id for member in found.members for tp in member.partitions}

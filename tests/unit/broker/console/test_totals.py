@@ -2,6 +2,9 @@
 
 from types import SimpleNamespace
 
+import pytest
+
+from odradek.broker.console.access import Problem
 from odradek.broker.console.api import groups
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import EARLIEST, LATEST
@@ -32,3 +35,19 @@ def test_a_group_that_also_reads_a_hidden_topic_shows_its_lag_in_the_others(monk
     monkeypatch.setattr(groups, "committed_offsets", lambda *_: {visible: 3})
     monkeypatch.setattr(groups, "offsets", lambda *given: {visible: {EARLIEST: 0, LATEST: 10}[given[-1]]})
     assert groups.lags(client, Question({"groups": ["g"]}))["lags"] == {"g": [7, 1]}
+
+
+@pytest.mark.parametrize(
+    ("error", "status"),
+    [
+        (ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, 503),
+        (ErrorCode.NOT_COORDINATOR, 503),
+        (ErrorCode.GROUP_AUTHORIZATION_FAILED, 403),
+        (ErrorCode.TOPIC_AUTHORIZATION_FAILED, 403),
+    ],
+)
+def test_only_a_denied_group_gets_the_status_that_ends_its_page(error, status):
+    response = DescribeGroupsResponse(groups=[DescribedGroup(error_code=error)])
+    with pytest.raises(Problem) as raised:
+        groups.group(SimpleNamespace(call_coordinator=lambda *_: response), Question({"id": "g"}))
+    assert raised.value.status == status
