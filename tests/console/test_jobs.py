@@ -59,6 +59,30 @@ def test_groups_sort_by_lag_also_those_out_of_sight(visit):
     expect(button(page, "Lag")).to_be_focused()
 
 
+def test_slow_lags_are_all_read_in_turn_but_not_for_a_hidden_page(visit):
+    """Each response moves the page's clock by 10 s, so the first lags are old before the last ones are read."""
+    page, lags, asked = visit.page, {f"g-{number:03}": [number, 1] for number in range(200)}, []
+    groups = {"groups": [[name, "classic", "Empty", 0] for name in lags], "silent": {}}
+    page.add_init_script("window.now = 0; performance.now = () => now")
+    page.route("**/api/groups", lambda route: route.fulfill(json=groups))
+
+    def respond(route):
+        asked.append(route)
+        page.evaluate("now += 10_000")
+        route.fulfill(json={"lags": lags, "partial": []})
+
+    page.route("**/api/lags?*", respond)
+    first = visit.open("/groups?sort=-lag").locator('.tbody .row[data-index="0"]')
+    expect(first).to_contain_text("g-199")
+    expect(page.locator(".tfoot")).to_have_text("200 groups")
+    lags["g-000"] = [1000, 1]
+    expect(first).to_contain_text("g-000")
+    page.evaluate("Object.defineProperty(document, 'hidden', { value: true })")
+    before = len(asked)
+    page.wait_for_timeout(1000)
+    assert len(asked) <= before + 1
+
+
 def test_partitions_are_added_with_a_word_on_keys(visit, cluster):
     page = visit.open(f"/topics/{topic_with(cluster)}?tab=partitions")
     dialog = opened(page, "Add partitions")

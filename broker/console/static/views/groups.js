@@ -46,9 +46,11 @@ export async function show({ page, main, life }) {
   }
 
   async function askLags(seen) {
-    if (asking || life.signal.aborted) return;
-    const olderThan = (ms) => (row) => performance.now() - (lags.get(row.id)?.at ?? -Infinity) >= ms;
-    const all = isByLag() ? [...table.rows.filter(olderThan(Infinity)), ...table.rows.filter(olderThan(UNSEEN_FRESH_MS))] : [];
+    if (asking || life.signal.aborted || document.hidden) return;
+    const readAt = (row) => lags.get(row.id)?.at ?? -UNSEEN_FRESH_MS;
+    const olderThan = (ms) => (row) => performance.now() - readAt(row) >= ms;
+    // The oldest come first: with many groups, a round takes longer than a lag stays fresh.
+    const all = isByLag() ? table.rows.filter(olderThan(UNSEEN_FRESH_MS)).sort((a, b) => readAt(a) - readAt(b)) : [];
     const rows = [...new Set([...seen.filter(olderThan(FRESH_MS)), ...all])].slice(0, AT_ONCE);
     const wanted = rows.map((row) => row.id);
     if (!wanted.length) return;
