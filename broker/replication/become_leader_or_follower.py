@@ -112,6 +112,9 @@ class RoleChanges:
 
     def __init__(self, manager: ReplicaManager) -> None:
         self._manager = manager
+        self._stopped: dict[TopicPartition, int] = {}
+        """The leader epoch in which a replica was stopped, until the next LeaderAndIsr names it. Lock-free: each
+        partition's changes are applied in order."""
 
     # ------------------------------------------------------------------ LeaderAndIsr
 
@@ -192,7 +195,8 @@ class RoleChanges:
                 (leaders if self._leads(change) else followers).append(change)
         self._make_leaders(part, leaders)
         new_followers = self._make_followers(part, followers)
-        manager.log_dir_moves.go_on(change.partition for change in [*leaders, *followers])
+        resumed = self._resume_stopped(part)
+        manager.log_dir_moves.go_on([*(change.partition for change in [*leaders, *followers]), *resumed])
         manager.fetchers.shutdown_idle_threads()
         on_leadership_change(part.leaders, new_followers)
         if manager.repairs is not None:
@@ -323,6 +327,26 @@ class RoleChanges:
             self._add_fetchers(manager.fetchers, (each for each in fetch_again if each.leader_id != NO_LEADER))
         return done
 
+    def _resume_stopped(self, part: _Part) -> list[Partition]:
+        """Followers go on in the epoch in which they were stopped, if its leader is there again.
+
+        A controller stops the followers of a departed leader before it elects. If it dies then, Apache Kafka's
+        controller can find the leader registered again, and begins no new epoch.
+        """
+        manager = self._manager
+        resumed = [
+            partition
+            for _, tp, state in part.states
+            if self._stopped.pop(tp, None) == state.leader_epoch
+            and (partition := manager.partitions.get(tp)) is not None
+            and partition.leader_id == state.leader != manager.broker_id
+            and manager.metadata_cache.is_alive(state.leader)
+            and not (manager.membership.is_leaving or manager.is_shutting_down)
+        ]
+        if resumed:
+            self._add_fetchers(manager.fetchers, resumed)
+        return resumed
+
     def _add_fetchers(self, fetchers: FetcherManager, partitions: Iterable[Partition]) -> None:
         manager = self._manager
         listener = manager.config.inter_broker_listener_name
@@ -417,6 +441,9 @@ class RoleChanges:
             else:
                 errors[tp] = ErrorCode.NONE
                 accepted[tp] = (leader_epoch, delete)
+                self._stopped.pop(tp, None)
+                if isinstance(slot, Partition) and leader_epoch == slot.leader_epoch and not delete:
+                    self._stopped[tp] = leader_epoch
         self._stop(accepted, errors)
         for tp, (leader_epoch, delete) in accepted.items():
             if delete and errors[tp] is ErrorCode.NONE:

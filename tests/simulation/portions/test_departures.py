@@ -11,7 +11,7 @@ from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication._leader import isr_changes
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.replica_manager import ReplicaManager
-from odradek.controller import _portions
+from odradek.controller import _portions, controller
 from odradek.controller._ballots import Ballots
 from odradek.controller.zk import paths
 from odradek.controller.zk.client import ZkClient
@@ -252,12 +252,14 @@ def test_no_follower_confirms_it_by_a_partition_that_gets_no_successor(site):
     assert 0 < max(lost_ms) - min(lost_ms) <= 2_000
 
 
-@pytest.mark.parametrize("is_guarded", [True, False], ids=["this release", "beside Kafka"])
+@pytest.mark.parametrize("setting", ["this release", "beside Kafka", "Kafka's controller is next"])
 @pytest.mark.parametrize("is_alone", [False, True], ids=["with followers", "alone in the ISR"])
-def test_followers_go_on_if_the_controller_dies_after_stopping_them_and_the_leader_returns(site, is_guarded, is_alone):
+def test_followers_go_on_if_the_controller_dies_after_stopping_them_and_the_leader_returns(site, setting, is_alone):
     led, first = TopicPartition("idle", 0), site.cluster.brokers[1]
-    if not is_guarded:
+    if setting != "this release":
         site.patch(Ballots, "is_guarded", lambda *_: False)
+    if setting == "Kafka's controller is next":  # it does not notice that a broker has been away
+        site.patch(controller, "make_up_for", lambda *_: None)
     behind = fall_behind(site, led) if is_alone else set()
     elect_broker_4_next(site)
     site.patch(first.server.controller, "_is_candidate", lambda: False)
