@@ -23,7 +23,7 @@ _SLOW_NS: Final = DRAIN_MS * 1_000_000
 
 
 class Growth(NamedTuple):
-    """By what factor a portion is larger than the one before it."""
+    """By what factor a portion is larger than the one before it. With 0 it is as small as the first."""
 
     after_quick: int
     after_slow: int

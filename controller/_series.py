@@ -20,7 +20,7 @@ from odradek.network.protocol.errors import ErrorCode
 
 PATIENCE_MS: Final = 20_000
 """It is at most two thirds of the time for which a broker waits for its controlled shutdown."""
-_GROWTH: Final = {False: Growth(after_quick=1, after_slow=8), True: Growth(after_quick=1, after_slow=1)}
+_GROWTH: Final = {False: Growth(after_quick=0, after_slow=8), True: Growth(after_quick=0, after_slow=0)}
 """By `can_wait`. A larger portion would outlast its drain."""
 
 

@@ -128,6 +128,17 @@ def test_portions_grow_only_if_no_drain_can_outlast_zookeepers_syncs(site, sync_
     assert sizes == expected
 
 
+def test_portions_fit_into_a_drain_again_once_the_syncs_are_quick(site):
+    site.create_topic_of("more", 40)
+    sizes = drains_of(site)
+    site.slow_syncs(1_000)
+    site.cluster.brokers[1].stop()
+    site.wait(lambda: len(sizes) == 2)
+    site.slow_syncs(0)
+    site.wait(lambda: not site.cluster.brokers[1].up)
+    assert sizes == [4, 32, *[4] * 7, 1]
+
+
 def test_a_whole_cluster_stops_without_waiting_for_portions(site):
     for number in (1, 2, 3):
         site.cluster.brokers[number].stop()
