@@ -29,8 +29,10 @@ def listen_for_configs(
     """From now on the broker knows the configs of topics, brokers, users, clients and addresses."""
 
     def on_user(name: str, overrides: Mapping[str, str]) -> None:
-        scram_credentials.on_user_change(name, overrides)
+        deleted = scram_credentials.on_user_change(name, overrides)
         quotas.on_user(name, overrides)
+        if deleted is not None and context.tokens is not None:
+            context.tokens.remove_owned_by(deleted)
 
     listener = ConfigListener(
         context.zk,

@@ -29,11 +29,15 @@ class ScramCredentials:
     def find(self, mechanism: str, user: str) -> ScramCredential | None:
         return self._users[mechanism].get(user)
 
-    def on_user_change(self, entity: str, overrides: Mapping[str, str]) -> None:
-        """The full set of a user's overrides; the name as in the path. One that cannot be read counts as none."""
+    def on_user_change(self, entity: str, overrides: Mapping[str, str]) -> str | None:
+        """The full set of a user's overrides; the name as in the path. One that cannot be read counts as none.
+
+        Returns the user's name if this change has deleted its last credential.
+        """
         if "/" in entity or entity == paths.DEFAULT_ENTITY:
-            return
+            return None
         user = paths.desanitize(entity)
+        was_known = any(user in users for users in self._users.values())
         for name, users in self._users.items():
             text = overrides.get(name)
             try:
@@ -45,6 +49,7 @@ class ScramCredentials:
                 users[user] = credential
             elif users.pop(user, None) is not None:
                 self._revoke(Credential(name, user))
+        return user if was_known and overrides.keys().isdisjoint(MECHANISMS) else None
 
 
 def read_credentials(zk: Configs, user: str) -> dict[int, int]:

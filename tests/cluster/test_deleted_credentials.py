@@ -4,6 +4,7 @@ import base64
 import contextlib
 import http.client
 import json
+from functools import partial
 
 import pytest
 
@@ -72,6 +73,11 @@ def attempt(broker, mechanism, **options):
         return logged_in(broker, mechanism, options)
 
 
+def try_token(broker, token):
+    password = base64.b64encode(token.hmac).decode()
+    return attempt(broker, SHA_256, username=token.token_id, password=password, tokenauth="true")
+
+
 def log_in(broker, user, mechanism=SHA_512):
     return logged_in(broker, mechanism, {"username": user, "password": USERS.get(user, "secret")})
 
@@ -137,14 +143,34 @@ def test_an_expired_token_closes_its_connections(cluster, period_ms):
         tokens = [owner.call(CreateDelegationTokenRequest(renewers=[], max_lifetime_ms=-1), 3) for _ in range(2)]
 
         def connect(broker, token):
-            options = {"username": token.token_id, "password": base64.b64encode(token.hmac).decode()}
-            return stack.enter_context(eventually(lambda: attempt(broker, SHA_256, **options, tokenauth="true")))
+            return stack.enter_context(eventually(partial(try_token, broker, token)))
 
         closing, staying = ([connect(broker, token) for broker in cluster.brokers] for token in tokens)
         request = ExpireDelegationTokenRequest(hmac=tokens[0].hmac, expiry_time_period_ms=period_ms)
         assert owner.call(request, 2).error_code == 0
         eventually(lambda: not any(map(is_served, closing)))
         assert all(map(is_served, [owner, *staying]))
+
+
+def test_a_users_tokens_end_with_its_last_credential(cluster):
+    for mechanism in (SHA_256, SHA_512):
+        set_password(cluster, "heidi", mechanism=mechanism)
+    with contextlib.ExitStack() as stack:
+
+        def use_new_token(*login):
+            with log_in(cluster.brokers[0], *login) as owner:
+                token = owner.call(CreateDelegationTokenRequest(renewers=[], max_lifetime_ms=-1), 3)
+            return token, [stack.enter_context(eventually(partial(try_token, each, token))) for each in cluster.brokers]
+
+        (token, closing), (_, staying) = use_new_token("heidi"), use_new_token("alice", "PLAIN")
+        alter(cluster, deletion("heidi", SHA_256))
+        set_password(cluster, "heidi", "rotated")
+        assert all(map(is_served, closing))
+        alter(cluster, deletion("heidi"))
+        eventually(lambda: not any(map(is_served, closing)), timeout_s=15)
+        assert all(map(is_served, staying))
+        set_password(cluster, "heidi")
+        assert not any(try_token(each, token) for each in cluster.brokers)
 
 
 def test_console_sessions_end_with_their_streams_and_do_not_return_with_the_user(cluster):

@@ -156,6 +156,14 @@ class TokenManager:
                 self._forget(token.token_id)
             logger.info("delegation token %s of %s has expired", token.token_id, token.owner)
 
+    def remove_owned_by(self, user: str) -> None:
+        """Every broker does this for a deleted user, since it may know a token that the others have yet to hear of."""
+        for token, _ in self.tokens(lambda token: token.owner == Principal("User", user)):
+            with self._changing:
+                self._zk.delete_token(token.token_id)
+                self._forget(token.token_id)
+            logger.info("delegation token %s ends with its owner %s", token.token_id, token.owner)
+
     # -- changes, under the lock ---------------------------------------------------------------------------------
 
     def _move(self, caller: Principal, mac: bytes, period_ms: int) -> int:
