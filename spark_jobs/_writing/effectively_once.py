@@ -137,7 +137,7 @@ def mark(client: ClusterClient, clock: Clock, options: WriteOptions, begun: Begu
     """
     group = task.place.transactional_id
     if {each.topic for each in begun.stored}.isdisjoint(task.sent):
-        write_down(client, group, Marker(-1, task.sent[0]))
+        write_down(client, clock, options, group, Marker(-1, task.sent[0]))
     topics = described_topics(client, clock, list(task.sent), options.coordinator_timeout_ms)
     written = (
         Marker(task.place.batch, each, task.rows[each], 0, options.topic or "", topics[each].topic_id)
@@ -174,7 +174,7 @@ def _decided(client: ClusterClient, clock: Clock, options: WriteOptions, tasks: 
     elif wanted:
         topics, rows = {topic for each in tasks for topic in each.rows}, given_to(tasks)
         count = before if surplus else len(tasks)
-        write_down(client, place.write, *(Marker(place.batch, each, rows, count) for each in topics))
+        write_down(client, clock, options, place.write, *(Marker(place.batch, each, rows, count) for each in topics))
     return wanted
 
 

@@ -7,7 +7,7 @@ topic. The driver's group has the totals of the last batch that it began to comm
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -77,22 +77,14 @@ def read_markers(
 
     Raises ApiError, also when that lasts longer than kafka.max.block.ms, and OSError.
     """
-    deadline = clock.monotonic_ms() + options.coordinator_timeout_ms
-    while True:
-        places: dict[Partition, Committed] = {}
-        try:
-            places = fetch_offsets(client, group, stable=stable)
-            wrong = {each.error for each in places.values()} - {ErrorCode.NONE}
-        except ApiError as error:
-            wrong = {error.code}
-        if not wrong:
-            break
-        code = min(wrong, key=lambda each: each.retriable)
-        if not code.retriable or clock.monotonic_ms() >= deadline:
-            raise ApiError(code, f"cannot read the commit markers of group {group}")
-        waited_ms = clock.monotonic_ms() - deadline + options.coordinator_timeout_ms
-        client.waits.note(f"the commit markers of group {group}", code.name, waited_ms)
-        pause(clock, _BACKOFF_MS)
+    places: dict[Partition, Committed] = {}
+
+    def fetch() -> Iterable[ErrorCode]:
+        nonlocal places
+        places = fetch_offsets(client, group, stable=stable)
+        return (each.error for each in places.values())
+
+    _repeat(client, clock, options, fetch, "read", group)
     return [Marker.parse(topic, each) for (topic, _), each in places.items() if each.offset >= 0 and each.metadata]
 
 
@@ -112,8 +104,32 @@ def of_living_topics(
     return [each for each in markers if TopicPartition(each.topic, 0) not in gone]
 
 
-def write_down(client: ClusterClient, group: str, *markers: Marker) -> None:
+def write_down(client: ClusterClient, clock: Clock, options: WriteOptions, group: str, *markers: Marker) -> None:
     """Commit markers without a transaction. Raises ApiError and OSError."""
-    for code in commit_offsets(client, group, as_offsets(markers)).values():
-        if code is not ErrorCode.NONE:
-            raise ApiError(code, f"cannot store a commit marker in group {group}")
+    offsets = as_offsets(markers)
+    _repeat(client, clock, options, lambda: commit_offsets(client, group, offsets).values(), "store", group)
+
+
+def _repeat(
+    client: ClusterClient,
+    clock: Clock,
+    options: WriteOptions,
+    request: Callable[[], Iterable[ErrorCode]],
+    verb: str,
+    group: str,
+) -> None:
+    """Repeat a request while its errors are retriable, as when a follower stalls, for up to kafka.max.block.ms."""
+    deadline = clock.monotonic_ms() + options.coordinator_timeout_ms
+    while True:
+        try:
+            wrong = set(request()) - {ErrorCode.NONE}
+        except ApiError as error:
+            wrong = {error.code}
+        if not wrong:
+            return
+        code = min(wrong, key=lambda each: each.retriable)
+        if not code.retriable or clock.monotonic_ms() >= deadline:
+            raise ApiError(code, f"cannot {verb} the commit markers of group {group}")
+        waited_ms = clock.monotonic_ms() - deadline + options.coordinator_timeout_ms
+        client.waits.note(f"the commit markers of group {group}", code.name, waited_ms)
+        pause(clock, _BACKOFF_MS)

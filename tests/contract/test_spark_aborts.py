@@ -14,7 +14,8 @@ from odradek.cli.main import odradek
 from odradek.client.transaction import TransactionError, TransactionFencedError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
-from odradek.spark_jobs._writing import claims, sink
+from odradek.network.protocol.errors import ErrorCode
+from odradek.spark_jobs._writing import claims, markers, sink
 from odradek.spark_jobs._writing.effectively_once import BATCH_ID, QUERY_ID
 from odradek.spark_jobs._writing.sink import OdradekStreamWriter, OdradekWriter
 from tests.contract.test_spark_sink import Query
@@ -314,3 +315,30 @@ def test_an_abort_outlasts_the_session_of_a_dead_coordinator(zookeeper, tmp_path
         assert "cannot abort" not in caplog.text
         with cluster.client() as survivor:
             assert open_on(survivor, query.topic) == []
+
+
+def test_a_commit_outlasts_a_follower_that_stalls(zookeeper, tmp_path, monkeypatch):
+    """The driver's offset commit expires while an in-sync replica of the group's partition does not fetch."""
+    settings = {"offsets.commit.timeout.ms": "500", "offsets.topic.replication.factor": "2"}
+    with (
+        running_cluster(["odradek"] * 2, tmp_path, f"{zookeeper}/{tmp_path.name}", settings) as cluster,
+        cluster.client() as client,
+    ):
+        for kind in (GROUP, TRANSACTION):
+            wait_internal_topic(cluster, kind)
+        query, commit, codes = Query(cluster, client), markers.commit_offsets, []
+        query.commit(query.task(0, "a"))
+        prepared = query.task(0, "b", batch=1)
+        (follower,) = set(cluster.brokers) - {coordinator_of(cluster, prepared.place.write, GROUP)}
+
+        def stalling(*arguments):
+            if not codes:
+                follower.pause()
+            codes.extend((found := commit(*arguments)).values())
+            follower.resume()
+            return found
+
+        monkeypatch.setattr(markers, "commit_offsets", stalling)
+        query.commit(prepared)
+        assert codes[0] is ErrorCode.REQUEST_TIMED_OUT
+        assert_seen(query, "ab")

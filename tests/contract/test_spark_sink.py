@@ -164,7 +164,7 @@ def test_rows_that_are_not_those_of_before_are_refused(query: Query) -> None:
 
 def test_fewer_tasks_than_before_are_refused_where_one_of_those_was_committed(query: Query) -> None:
     first = [query.task(0, "a"), query.task(1, "b"), query.task(2, "c")]
-    write_down(query.client, f"odradek-{query.topic}", Marker(0, query.topic, tasks=3))
+    write_down(query.client, CLOCK, query.options, f"odradek-{query.topic}", Marker(0, query.topic, tasks=3))
     query.commit_only(first[2])
     again = [query.task(0, "a", "c"), query.task(1, "b")]
     with pytest.raises(ReplayError, match=r"is partly committed \(1 of 3 records\)"):
@@ -178,7 +178,7 @@ def test_fewer_or_more_tasks_are_taken_where_nothing_was_committed(query: Query)
     query.task(0, "a")
     query.task(1, "b")
     left = query.task(2, "c")
-    write_down(query.client, f"odradek-{query.topic}", Marker(0, query.topic, tasks=3))
+    write_down(query.client, CLOCK, query.options, f"odradek-{query.topic}", Marker(0, query.topic, tasks=3))
     query.commit(query.task(0, "a", "c"), query.task(1, "b"))
     with pytest.raises(TransactionFencedError):
         query.commit_only(left)
