@@ -41,14 +41,14 @@ class Commit(NamedTuple):
 def last_commit(servers: str, write: str) -> Commit | None:
     """On the driver. None in doubt."""
     with contextlib.suppress(OSError, ValueError):
-        if (file := scratch_file("run", servers, write)) is not None:
+        if (file := scratch_file("commit", servers, write)) is not None:
             return Commit(*json.loads(file.read_text()))
     return None
 
 
 def note_commit(servers: str, write: str, commit: Commit) -> None:
     with contextlib.suppress(OSError):
-        if (file := scratch_file("run", servers, write)) is not None:
+        if (file := scratch_file("commit", servers, write)) is not None:
             file.write_text(json.dumps(commit))
 
 

@@ -10,6 +10,7 @@ import pytest
 from pyspark.sql.pandas.types import from_arrow_schema
 
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
+from odradek.spark_jobs._settings.scratch import scratch_file
 from odradek.spark_jobs._writing import effectively_once as once
 from odradek.spark_jobs._writing.effectively_once import BATCH_ID, QUERY_ID, ReplayError
 from odradek.spark_jobs._writing.sink import OdradekWriter, write_batches
@@ -100,6 +101,12 @@ def test_a_marker_of_an_earlier_release_counts_for_all_topics_and_any_headers(qu
     job.write("d", "C", [AB])
     assert_seen(query, ["ab", "d", "d"])
     assert_seen(job.other, "C")
+
+
+def test_a_connect_server_may_keep_the_scratch_file_of_an_earlier_release(query, job):
+    scratch_file("run", query.cluster.bootstrap, f"odradek-{query.topic}").write_text('["session", 0]')
+    job.write("a")
+    assert_seen(query, "a")
 
 
 def stable(query, group):
