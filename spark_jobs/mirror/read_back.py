@@ -29,7 +29,7 @@ def enter_copies(table: Table, source: ReadOptions, target: ReadOptions, prefix:
     """Advance the table past the records that the target has already. Returns the number of such partitions."""
     if table.position is None and source.starting is not Edge.EARLIEST:
         return 0
-    target = replace(target, read_committed=False, fail_on_data_loss=False)
+    target = replace(target, read_committed=True, fail_on_data_loss=False)  # an aborted copy is none
     with ClusterMetadata(source) as here, ClusterMetadata(target) as there:
         firsts = earliest(here, here.partitions(source, tolerate_missing=True), tolerate_missing=True)
         ids = here.topic_ids({topic for topic, _ in firsts}) if source.track_topic_ids else {}

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from click.testing import CliRunner
-from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
+from confluent_kafka import ConsumerGroupTopicPartitions, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 from pyspark.sql import DataFrameWriter
 
@@ -158,6 +158,20 @@ def test_a_killed_mirror_doubles_nothing(copy, here, there, monkeypatch):
     copy.kill_after(60, monkeypatch)
     assert copy.run() == 0
     assert len(records(copy.spark, there, copy.name)) == 63
+
+
+def test_aborted_copies_do_not_count(copy, here, there):
+    """A killed mirror with the target option odradek.delivery=effectively-once leaves them."""
+    make_topic(there, name=copy.name)
+    source = Producer({"bootstrap.servers": here.bootstrap})
+    target = Producer({"bootstrap.servers": there.bootstrap, "transactional.id": copy.name})
+    target.init_transactions(60)
+    target.begin_transaction()
+    for producer, topic in ((source, copy.topic), (target, copy.name)):
+        producer.produce(topic, b"paid", partition=0, timestamp=1_700_000_000_000)
+        assert producer.flush(60) == 0
+    target.abort_transaction(60)
+    assert copy.run() == 1
 
 
 def as_release_0_11(state):
