@@ -22,21 +22,25 @@ _SHOWN_IDS = 10
 
 @dataclass
 class Schemas:
-    """All but `named` and `deleted` are by prefix."""
+    """`named` and `versions` are by topic and prefix, because topics that share an id have their own subjects."""
 
     named: Named = field(default_factory=dict)
-    versions: dict[str, list[Version]] = field(default_factory=dict)
+    versions: dict[str, dict[str, list[Version]]] = field(default_factory=dict)
     """The versions that have the id, and all that they refer to."""
     deleted: list[tuple[str, int]] = field(default_factory=list)
     """The versions that were soft-deleted when they were archived."""
     failures: dict[str, str] = field(default_factory=dict)
+    """Why an id's schema could not be copied, by prefix."""
 
     @classmethod
     def read(cls, files: Files) -> Schemas | None:
         """None for an archive of release 0.11 or earlier."""
         if not (found := Notes(files, NOTES).read()):
             return None
-        versions = {prefix: [Version(*row) for row in rows] for prefix, rows in found["versions"].items()}
+        versions = {
+            topic: {prefix: [Version(*row) for row in rows] for prefix, rows in copied.items()}
+            for topic, copied in found["versions"].items()
+        }
         return cls(found["named"], versions, [(name, number) for name, number in found["deleted"]], found["failures"])
 
     def write(self, files: Files) -> None:
@@ -46,8 +50,8 @@ class Schemas:
         """Enter these ids, and copy the schemas that are not here yet."""
         outage = None
         for topic, found in named.items():
-            ids = merged(self.named.get(topic, {}), found)
-            for prefix in [each for each in found if each not in self.versions]:
+            ids, copied = merged(self.named.get(topic, {}), found), self.versions.setdefault(topic, {})
+            for prefix in [each for each in found if each not in copied]:
                 try:
                     failure = _NO_REGISTRY if registry is None else outage or self._copy(registry, topic, prefix)
                 except RegistryError as error:
@@ -56,10 +60,10 @@ class Schemas:
                     del ids[prefix]
                 elif failure is not None:
                     self.failures[prefix] = failure
-            unconfirmed = sorted((each for each in ids if each not in self.versions), key=lambda each: not ids[each])
+            unconfirmed = sorted((each for each in ids if each not in copied), key=lambda each: not ids[each])
             dropped = set(unconfirmed[MAX_SURE:])
             self.named[topic] = {prefix: is_sure for prefix, is_sure in ids.items() if prefix not in dropped}
-        kept = {prefix for ids in self.named.values() for prefix in ids} - self.versions.keys()
+        kept = {prefix for topic, ids in self.named.items() for prefix in ids if prefix not in self.versions[topic]}
         self.failures = {prefix: reason for prefix, reason in self.failures.items() if prefix in kept}
 
     def lacks(self, topics: Iterable[str]) -> list[str]:
@@ -67,14 +71,14 @@ class Schemas:
         found: dict[tuple[str, str], list[int]] = {}
         for topic in sorted(topics):
             for prefix, is_sure in sorted(self.named.get(topic, {}).items()):
-                if is_sure and prefix not in self.versions:
+                if is_sure and prefix not in self.versions[topic]:
                     found.setdefault((topic, self.failures[prefix]), []).append(number_of(prefix))
         return [f"the schemas of topic {topic} ({_listed(ids)}): {reason}" for (topic, reason), ids in found.items()]
 
     def of_topics(self, topics: Iterable[str]) -> list[Version]:
         """The archived versions that the records of these topics need."""
-        prefixes = {prefix for topic in topics for prefix in self.named.get(topic, ())}
-        return list({each[:2]: each for prefix in sorted(prefixes) for each in self.versions.get(prefix, ())}.values())
+        copied = (versions for topic in sorted(topics) for versions in self.versions.get(topic, {}).values())
+        return list({each[:2]: each for versions in copied for each in versions}.values())
 
     def _copy(self, registry: RegistryAdmin, topic: str, prefix: str) -> str | None:
         """Returns why the schema cannot be had. Raises RegistryError if the registry does not respond."""
@@ -91,7 +95,7 @@ class Schemas:
             return _UNKNOWN if error.code == NO_SCHEMA else str(error)
         if not versions:
             return _UNKNOWN
-        self.versions[prefix], self.deleted = list(versions.values()), sorted({*self.deleted, *deleted})
+        self.versions[topic][prefix], self.deleted = list(versions.values()), sorted({*self.deleted, *deleted})
         return None
 
 

@@ -83,6 +83,16 @@ def test_schemas_keep_their_ids(old, new):
     assert "other" not in target.subjects()
 
 
+def test_topics_that_share_a_schema_keep_their_own_subjects(old):
+    source, context = RegistryAdmin(old.schema_registry.url, subject=":.shared:"), ":.shared:"
+    (number,) = {source.register(f"{topic}-value", MONEY) for topic in ("paid", "owed")}
+    schemas = Schemas()
+    for topic in ("paid", "owed"):
+        schemas.add({topic: {prefix(number): True}}, source)
+    assert [each.subject for each in schemas.of_topics(["owed"])] == [f"{context}owed-value"]
+    assert len(schemas.of_topics(["paid", "owed"])) == 2
+
+
 def test_positions_and_settings_outlive_their_topic(old):
     options = {"kafka.bootstrap.servers": old.bootstrap_servers}
     old.create_topic("prices", partitions=2, config={"cleanup.policy": "compact"})
