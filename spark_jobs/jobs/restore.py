@@ -91,6 +91,8 @@ def run(
             homes = {name for name, each in catalog.items() if each.cluster_id == plan.cluster_id}
             steps.bring_schemas(schemas, sources, registry, homes)
         created = plan.create()
+        for name in sorted({target or name for name in sources & catalog.keys()} - created):
+            say(f"warning: topic {name} exists, so it gets neither the archived settings nor the groups")
         if not wanted and not created:
             say(nothing)
         result = _write(frame, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}

@@ -75,7 +75,8 @@ def test_settings_and_groups_of_a_deleted_topic(spark, cluster, tmp_path):
     invoke(archive, cluster, tmp_path, "--topics", topic, "--option", "failOnDataLoss=false")
 
     assert "the largest record needs 2000100" in invoke(restore, cluster, tmp_path, "--to", existing, exit_code=1)[1]
-    invoke(restore, cluster, tmp_path, "--to", existing, "--where", "offset < 9")
+    said = invoke(restore, cluster, tmp_path, "--to", existing, "--where", "offset < 9")[1]
+    assert f"warning: topic {existing} exists, so it gets neither the archived settings nor the groups" in said
     invoke(restore, cluster, tmp_path, "--to", f"{topic}-alone", "--records-only")
     assert topic_config(cluster, existing, "message.timestamp.type") == "CreateTime"
     assert topic_config(cluster, f"{topic}-alone", "retention.ms") == "-1"
