@@ -1,4 +1,4 @@
-"""The options with which `archive` and `restore` name a schema registry."""
+"""The options with which jobs name a schema registry."""
 
 from __future__ import annotations
 
@@ -19,61 +19,73 @@ from odradek.spark_jobs._driver.session import F
 from odradek.spark_jobs._settings.connection import BOOTSTRAP
 from odradek.spark_jobs.jobs import DEV_REGISTRY
 
-PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
-_OPTIONS = (
-    click.option(
-        "--schema-registry",
-        metavar="URL",
-        envvar="ODRADEK_SCHEMA_REGISTRY",
-        help="The cluster's schema registry. Default: that of a dev cluster.",
-    ),
-    click.option(
-        "--registry-user",
-        metavar="NAME",
-        envvar="ODRADEK_REGISTRY_USER",
-        help=f"User for the registry. The password is read from {PASSWORD_VARIABLE}.",
-    ),
-    click.option(
-        "--registry-ca",
-        metavar="FILE",
-        envvar="ODRADEK_REGISTRY_CA",
-        help="PEM file with the certificate authority of the registry.",
-    ),
-)
+REGISTRY_VARIABLE = "ODRADEK_SCHEMA_REGISTRY"
+_PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
+
+Login = dict[str, Any]
+"""Arguments of `open_registry`."""
+
+
+def login_options(function: F) -> F:
+    """``--registry-user`` and ``--registry-ca``, for `login_of`."""
+    user_help = f"User for the registry. The password is read from {_PASSWORD_VARIABLE}."
+    ca_help = "PEM file with the certificate authority of the registry."
+    with_ca = click.option("--registry-ca", metavar="FILE", help=ca_help)(function)
+    return click.option("--registry-user", metavar="NAME", help=user_help)(with_ca)
+
+
+def context_option(function: F) -> F:
+    """``--registry-context``, for `login_of`."""
+    help_text = "Registry context in which schema ids are looked up."
+    return click.option("--registry-context", metavar="NAME", help=help_text)(function)
+
+
+def login_of(
+    registry_user: str | None = None, registry_ca: str | None = None, registry_context: str | None = None
+) -> Login:
+    """From the options, and else from the environment."""
+    user = registry_user or os.environ.get("ODRADEK_REGISTRY_USER") or None
+    password = os.environ.get(_PASSWORD_VARIABLE) if user else None
+    ca = registry_ca or os.environ.get("ODRADEK_REGISTRY_CA") or None
+    return {"user": user, "password": password, "ca": ca, "context": registry_context}
+
+
+def dev_registry(kafka: Mapping[str, str], login: Login) -> tuple[str | None, Login]:
+    """The URL and the completed login, if these options name a dev cluster. Raises CommandError if it has none."""
+    context = click.get_current_context(silent=True)
+    find = None if context is None else context.meta.get(DEV_REGISTRY)
+    settings = {name.removeprefix("kafka."): value for name, value in kafka.items()}
+    if find is None or (found := find(kafka.get(BOOTSTRAP, ""), settings, login["user"])) is None:
+        return None, login
+    url, defaults = found
+    return url, {name: value or defaults.get(name) for name, value in login.items()}
 
 
 def registry_options(function: F) -> F:
-    """Below `kafka_options`: a job is given the registry, or None, as `registry`. It may add ``--registry-context``."""
+    """Below `kafka_options`: a job is given the registry, or None, as `registry`. It may add `context_option`."""
 
+    @click.option(
+        "--schema-registry",
+        metavar="URL",
+        envvar=REGISTRY_VARIABLE,
+        help="The cluster's schema registry. Default: that of a dev cluster.",
+    )
+    @login_options
     @functools.wraps(function)
-    def with_registry(
-        *,
-        schema_registry: str | None,
-        registry_user: str | None,
-        registry_ca: str | None,
-        registry_context: str | None = None,
-        **others: Any,
-    ) -> Any:
-        password = os.environ.get(PASSWORD_VARIABLE) if registry_user else None
-        login = {"user": registry_user, "password": password, "ca": registry_ca, "context": registry_context}
+    def with_registry(*, schema_registry: str | None, **others: Any) -> Any:
+        login = login_of(others.pop("registry_user"), others.pop("registry_ca"), others.pop("registry_context", None))
         return function(registry=_opened(schema_registry, login, others["kafka"]), **others)
 
-    decorated: Any = with_registry
-    for option in reversed(_OPTIONS):
-        decorated = option(decorated)
-    return cast(F, decorated)
+    return cast(F, with_registry)
 
 
-def _opened(url: str | None, login: dict[str, Any], kafka: Mapping[str, str]) -> RegistryAdmin | None:
+def _opened(url: str | None, login: Login, kafka: Mapping[str, str]) -> RegistryAdmin | None:
     context = click.get_current_context()
     if url and os.path.isdir(url) and context.get_parameter_source("schema_registry") is ParameterSource.ENVIRONMENT:
         url = None  # other commands take a folder of schemas
-    if url is None and (find := context.meta.get(DEV_REGISTRY)):
-        settings = {name.removeprefix("kafka."): value for name, value in kafka.items()}
+    if url is None:
         with contextlib.suppress(CommandError):  # the dev cluster has none
-            if found := find(kafka[BOOTSTRAP], settings, login["user"]):
-                url, defaults = found
-                login = {name: value or defaults.get(name) for name, value in login.items()}
+            url, login = dev_registry(kafka, login)
     if url is None:
         return None
     if not url.startswith(("http://", "https://")) or any("@" in urlsplit(each).netloc for each in url.split(",")):

@@ -26,7 +26,7 @@ from odradek.spark_jobs.backup.keeper import Keeper, complete_schemas, keep_sche
 from odradek.spark_jobs.backup.progress import CHECKPOINT as CHECKPOINT
 from odradek.spark_jobs.backup.progress import STATE as STATE
 from odradek.spark_jobs.backup.progress import note_position, resume
-from odradek.spark_jobs.jobs._registry_options import registry_options
+from odradek.spark_jobs.jobs._registry_options import context_option, registry_options
 from odradek.spark_jobs.jobs.archive_origins import correct_path, file_name, misplaced_topics
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.tables.delta import COLUMNS, LOG, DeltaArchive
@@ -296,7 +296,7 @@ def summary(spark: Any, path: str) -> list[dict[str, Any]]:
 @click.option("--compact/--no-compact", default=True, help="Compact small files at the end of the run.")
 @kafka_options
 @registry_options
-@click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
+@context_option
 @spark_options
 def main(
     path: str,

@@ -17,11 +17,17 @@ from odradek.network.text_files import read_text
 from odradek.spark_jobs._driver.batches import reported_errors, with_defaults
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
-from odradek.spark_jobs._settings.connection import BOOTSTRAP, connection_options
+from odradek.spark_jobs._settings.connection import connection_options
 from odradek.spark_jobs._settings.options import ALL_COLUMNS, ReadOptions
 from odradek.spark_jobs._settings.write_options import WriteOptions
-from odradek.spark_jobs.jobs import DEV_REGISTRY
 from odradek.spark_jobs.jobs._key_options import KeyOptions, key_options
+from odradek.spark_jobs.jobs._registry_options import (
+    REGISTRY_VARIABLE,
+    context_option,
+    dev_registry,
+    login_of,
+    login_options,
+)
 from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
 from odradek.spark_jobs.jobs.sizing import _fit_batches, open_for_topics
 from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
@@ -33,9 +39,6 @@ if TYPE_CHECKING:
     from odradek.spark_jobs.tables.decoding import Values
     from odradek.spark_jobs.tables.formats import Table
 
-PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
-_REGISTRY_VARIABLE = "ODRADEK_SCHEMA_REGISTRY"
-_LOGIN_VARIABLES = {"user": "ODRADEK_REGISTRY_USER", "ca": "ODRADEK_REGISTRY_CA"}
 _SIGNS = {DELTA: "_delta_log", ICEBERG: "metadata/version-hint.text"}
 
 
@@ -168,17 +171,6 @@ def _bind(checkpoint: Checkpoint, identifier: str) -> None:
         raise click.ClickException(f"the checkpoint {checkpoint.location} belongs to {owner}")
 
 
-def _dev_registry(kafka: Mapping[str, str], user: str | None) -> tuple[str, dict[str, str]]:
-    """The URL and login for the registry of the source's cluster, if that is a dev cluster. Raises click.UsageError."""
-    context = click.get_current_context(silent=True)
-    find = None if context is None else context.meta.get(DEV_REGISTRY)
-    settings = {name.removeprefix("kafka."): value for name, value in kafka.items()}
-    found: tuple[str, dict[str, str]] | None = find and find(kafka.get(BOOTSTRAP, ""), settings, user)
-    if found is None:
-        raise click.UsageError(f"--decode needs --schema-registry or {_REGISTRY_VARIABLE}, or a dev cluster")
-    return found
-
-
 def _values(
     json_schema: Path | None,
     registry: str | None,
@@ -190,10 +182,11 @@ def _values(
 ) -> Values:
     """The decoding that the options ask for. Raises click.UsageError."""
     # As in `odradek consume`, the variable alone turns nothing on: it would change the columns of a table of bytes.
-    defaults: dict[str, str] = {}
-    if decode and registry is None and not (registry := os.environ.get(_REGISTRY_VARIABLE)):
-        user = client.get("registry_user") or os.environ.get(_LOGIN_VARIABLES["user"]) or None
-        registry, defaults = _dev_registry(kafka or {}, user)
+    login = login_of(**client)
+    if decode and registry is None and not (registry := os.environ.get(REGISTRY_VARIABLE)):
+        registry, login = dev_registry(kafka or {}, login)
+        if registry is None:
+            raise click.UsageError(f"--decode needs --schema-registry or {REGISTRY_VARIABLE}, or a dev cluster")
     if registry == "":
         raise click.UsageError("--schema-registry must not be empty")
     if json_schema is not None and registry is not None:
@@ -211,10 +204,6 @@ def _values(
         ) from None
     try:
         if registry is not None:
-            login: dict[str, Any] = {name.removeprefix("registry_"): value for name, value in client.items()}
-            login |= {name: login.get(name) or os.environ.get(each) or None for name, each in _LOGIN_VARIABLES.items()}
-            login["password"] = os.environ.get(PASSWORD_VARIABLE) if login["user"] else None
-            login |= {name: login[name] or each for name, each in defaults.items()}
             return RegistryValues(open_for_query(registry, **login), message, json_integers == "decimal")
         return RawValues() if json_schema is None else JsonValues(read_text(json_schema), json_integers == "decimal")
     except (OSError, ValueError, RegistryError, UnsupportedSchemaError) as error:
@@ -245,11 +234,10 @@ def _values(
     help="Decode values with this schema registry, or this directory of schemas.",
 )
 @click.option(
-    "--decode", is_flag=True, help=f"Decode values with the registry in {_REGISTRY_VARIABLE}, or a dev cluster's."
+    "--decode", is_flag=True, help=f"Decode values with the registry in {REGISTRY_VARIABLE}, or a dev cluster's."
 )
-@click.option("--registry-user", help=f"User for the registry. The password is read from {PASSWORD_VARIABLE}.")
-@click.option("--registry-ca", metavar="FILE", help="PEM file with the certificate authority of the registry.")
-@click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
+@login_options
+@context_option
 @click.option("--message", metavar="NAME", help="Protobuf message type. Default: the first in each schema.")
 @click.option(
     "--json-integers",
