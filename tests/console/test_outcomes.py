@@ -116,6 +116,20 @@ class TestOnce:
         press(dialog, "Empty topic")
         assert [record.value for record in wire.records_of(wire.fetch(cluster.brokers[0], topic, 1))] == [b"new"]
 
+    def test_a_restarted_broker_does_not_repeat_a_deletion(self, visit, cluster):
+        topic = topic_with(cluster, [b"old"])
+        dialog = opened(visit.open(f"/topics/{topic}"), "Empty topic")
+        dialog.get_by_label("to confirm").fill(topic)
+        lose_response(visit.page, "empty-topic")
+        press(dialog, "Empty topic", "Outcome unknown")
+        write(cluster, topic, [b"new"])
+        restart(cluster)
+        cluster.wait_topic(topic, 1)
+        with visit.page.expect_response("**/api/empty-topic"):
+            button(dialog, "Empty topic").click()
+        assert [record.value for record in wire.records_of(wire.fetch(cluster.brokers[0], topic, 1))] == [b"new"]
+        expect(dialog).to_contain_text("The deletion is not repeated")
+
 
 class TestResets:
     @pytest.fixture

@@ -134,6 +134,9 @@ def delete_group(client: ClusterClient, question: Question) -> Any:
 
 
 def _confirmed(question: Question, name: str) -> None:
+    """A repeated request gets here only if this broker does not know that the earlier one has succeeded."""
+    if question.number("repeated", 0, high=1):
+        raise cluster_refused("The deletion is not repeated, because it could hit newer data: check, and start anew.")
     if question.text("confirm", "") != name:
         raise refused("The confirmation does not match the name: repeat the name to confirm.")
 
