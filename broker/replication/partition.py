@@ -52,7 +52,6 @@ class Partition:
 
     __slots__ = (
         "_flush_end",
-        "_is_on_one_machine",
         "_is_syncing",
         "adding_replicas",
         "assignment",
@@ -61,6 +60,7 @@ class Partition:
         "default_min_isr",
         "environment",
         "future_log",
+        "is_on_one_machine",
         "isr_state",
         "leader_epoch_start_offset",
         "lock",
@@ -91,7 +91,7 @@ class Partition:
         self.default_min_isr = 1
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
-        self._is_on_one_machine = False
+        self.is_on_one_machine = False
         self._flush_end = 0  # `flush.messages` has asked for a sync up to here
         self._is_syncing = False
         self.changes = Changes()
@@ -198,8 +198,6 @@ class Partition:
             for broker_id in self.assignment:
                 if broker_id != local and broker_id not in self.remote_replicas:
                     self.remote_replicas[broker_id] = RemoteReplica(broker_id)
-            # A replica that is being added is no copy yet.
-            self._is_on_one_machine = self.environment.machine >= {*self.assignment} - {*self.adding_replicas}
             log = self._ensure_log(topic_id, is_new=state.is_new)
             keep_gap(log)  # a leader cannot fetch the missing offsets, so they stay missing on all replicas
             if not was_leader:
@@ -298,6 +296,8 @@ class Partition:
         self.assignment = shared(tuple(state.replicas))
         self.adding_replicas = shared(tuple(state.adding_replicas))
         self.removing_replicas = shared(tuple(state.removing_replicas))
+        # A replica that is being added is no copy yet.
+        self.is_on_one_machine = self.environment.machine >= {*self.assignment} - {*self.adding_replicas}
         return True
 
     def _ensure_log(self, topic_id: bytes, *, is_new: bool) -> PartitionLog:
@@ -528,7 +528,7 @@ class Partition:
         Where one machine has all replicas, its disk acts as a follower. Otherwise only `flush.messages` waits for it.
         """
         local = log.local
-        required = local.end[0] if local.config.syncs_sole_copy and self._is_on_one_machine else self._flush_end
+        required = local.end[0] if local.config.syncs_sole_copy and self.is_on_one_machine else self._flush_end
         if local.synced[0] >= required or local.synced[0] >= local.end[0]:
             return local.end
         if not self._is_syncing and not log.has_failed:

@@ -31,6 +31,7 @@ from odradek.broker.replication.follower._followed import LEVELS, AskedLeader, F
 from odradek.broker.replication.follower._histories import ReadBatch, needs_comparison
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower._room import Room
+from odradek.broker.replication.follower._syncs import sync_together
 from odradek.broker.replication.follower._truncation import Truncation
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import Wanted
@@ -148,6 +149,7 @@ class ReplicaFetcher:
         """The monotonic time of the leader's last response to a fetch."""
         self._wanted = Wanted(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
         self._storing: list[TopicPartition] = []  # the next round looks at their starts again
+        self._unsynced: list[PartitionLog] = []  # the next fetch must not vouch for them yet
         self._moved_high_watermarks: list[TopicPartition] = []
         # Of the response that is being applied.
         self._received: list[tuple[TopicPartition, Partition, int]] = []
@@ -278,6 +280,8 @@ class ReplicaFetcher:
         if (start := log.stored_start) != log.start.offset:  # DeleteRecords waits for the start that is told here
             log.env.disks[log.parent_dir].submit(Lane.URGENT, log.store_start, [tp])
             self._storing.append(tp)
+        if partition.is_on_one_machine and log.config.syncs_sole_copy and log.local.synced[0] < log.local.end[0]:
+            self._unsynced.append(log)
         item = (
             state.topic_id,
             state.fetch_offset,
@@ -294,6 +298,11 @@ class ReplicaFetcher:
             if self._storing:
                 self._states.changed |= dict.fromkeys(self._storing)
                 self._storing, self._leader.wait_limit_ms = [], _STORING_MS
+        if self._unsynced:
+            unsynced, self._unsynced = self._unsynced, []
+            sync_together(unsynced, self._clock, lambda: self._worker.is_stopping)
+            if self._worker.is_stopping:
+                return False
         wanted = self._wanted.partitions
         if not wanted:
             return False

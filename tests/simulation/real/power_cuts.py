@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from odradek.broker.replication.replica_manager import ReplicaManager
 from tests.simulation.real.lost_data import script
 
 
@@ -9,7 +10,6 @@ def _cut_power(site, *numbers):
     site.kill(*numbers)
     for number in numbers:
         site.cluster.disk.lose(site.cluster.brokers[number].directory)
-    site.start(*numbers)
 
 
 @script
@@ -19,21 +19,27 @@ def an_only_replica_keeps_what_it_acknowledged_through_power_cuts(site):
     for _ in range(5):
         site.produce(30)
         _cut_power(site, 1)
+        site.start(1)
     site.check_whole(1)
 
 
 @script
-def siblings_keep_what_they_acknowledged_through_power_cuts(site):
+def siblings_keep_what_they_acknowledged_though_their_leader_returns_last(site):
+    create = ReplicaManager.__init__
+
+    def on_one_machine(manager, *arguments, **options):
+        create(manager, *arguments, **options)
+        manager.machine = frozenset({1, 2, 3})
+
+    site.patch(ReplicaManager, "__init__", on_one_machine)
     site.start(4, 1, 2, 3)
-    site.create_topic(segment_bytes=1 << 20, min_insync_replicas=2)
-    for _ in range(3):
-        site.settle(1, 2, 3)
-        for number in (1, 2, 3):
-            manager = site.cluster.brokers[number].server.replica_manager
-            manager.machine = frozenset({1, 2, 3})
-        site.stop(site.state.leader)
-        site.start(*(each for each in (1, 2, 3) if not site.cluster.brokers[each].up))
+    site.create_topic(segment_bytes=1 << 20, min_insync_replicas=1)
+    for _ in range(6):
         site.settle(1, 2, 3)
         site.produce(30)
-        _cut_power(site, 1, 2, 3)
+        leader = site.state.leader
+        _cut_power(site, 4, 1, 2, 3)
+        site.start(*sorted({1, 2, 3} - {leader}), 4)
+        site.produce(2)  # or the former leader could still claim its records
+        site.start(leader)
     site.check_whole(1, 2, 3)
