@@ -45,6 +45,21 @@ def press(dialog, name, outcome=None):
         expect(dialog).to_contain_text(outcome)
 
 
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_lost_response_doubles_no_record(visit, cluster, restarts):
+    topic = cluster.create_topic(assignment=[(1,)] * 8)
+    dialog, page = typed_record(visit, topic), visit.page
+    lose_response(page, "produce-record")
+    press(dialog, "Produce", "Outcome unknown")
+    page.context.set_offline(True)
+    press(dialog, "Produce", "The outcome of the earlier attempt is still unknown.")
+    page.context.set_offline(False)
+    if restarts:
+        restart(cluster)
+    press(dialog, "Produce")
+    assert sum(wire.fetch(cluster.brokers[1], topic, 0, partition=each).high_watermark for each in range(8)) == 1
+
+
 class TestOnce:
     def test_a_record_is_not_sent_while_the_network_is_cut(self, visit, cluster):
         topic = topic_with(cluster)
@@ -55,20 +70,6 @@ class TestOnce:
         assert values_of(cluster, topic) == []
         press(dialog, "Produce")
         assert values_of(cluster, topic) == [b"once"]
-
-    @pytest.mark.parametrize("restarts", [False, True])
-    def test_a_lost_response_doubles_no_record(self, visit, cluster, restarts):
-        topic = cluster.create_topic(assignment=[(1,)] * 8)
-        dialog, page = typed_record(visit, topic), visit.page
-        lose_response(page, "produce-record")
-        press(dialog, "Produce", "Outcome unknown")
-        page.context.set_offline(True)
-        press(dialog, "Produce", "The outcome of the earlier attempt is still unknown.")
-        page.context.set_offline(False)
-        if restarts:
-            restart(cluster)
-        press(dialog, "Produce")
-        assert sum(wire.fetch(cluster.brokers[1], topic, 0, partition=each).high_watermark for each in range(8)) == 1
 
     def test_a_write_whose_outcome_the_broker_does_not_know(self, visit, cluster):
         topic, follower = cluster.create_topic(assignment=[(0, 1)], min_isr=2), cluster.brokers[1]
