@@ -87,6 +87,8 @@ def run(
     with open_cluster(server) as client:
         plan = TargetTopics(client, sink_options, {name: partitions[name] for name in sources}, extents, target)
         plan.check(wanted)
+        if verify and target is None and where is None:
+            _check_absent(frame, server, sorted(extents.keys() & catalog.keys()))
         if schemas is not None:
             homes = {name for name, each in catalog.items() if each.cluster_id == plan.cluster_id}
             steps.bring_schemas(schemas, sources, registry, homes)
@@ -105,6 +107,20 @@ def run(
             refused += _move_groups(client, server, frame, catalog, names, wanted if keep_partitions else None)
             result |= {"not_restored": refused} if refused else {}
     return result
+
+
+def _check_absent(frame: Any, server: Mapping[str, str], topics: list[str]) -> None:
+    """Raise click.ClickException if one of these topics has an archived record, as after an earlier restore."""
+    if not (filled := sorted({topic for (topic, _), end in _ends(server, topics).items() if end})):
+        return
+    present = frame.sparkSession.read.format("odradek").options(**server, subscribe=",".join(filled)).load()
+    identity = ("topic", "xxhash64(key, value, timestamp)")
+    both = present.selectExpr(*identity).intersect(frame.selectExpr(*identity))
+    if doubled := sorted(row.topic for row in both.select("topic").distinct().collect()):
+        raise click.ClickException(
+            f"archived records are in {', '.join(doubled)} already, and would be doubled. Nothing was restored. After "
+            "an interrupted restore, delete the topics that it has created; otherwise use --topics, --where or --to"
+        )
 
 
 def _write(

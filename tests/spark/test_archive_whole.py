@@ -21,7 +21,7 @@ from odradek.spark_jobs.jobs import archive, restore
 from tests.spark.test_archive import archived, source
 from tests.spark.test_archive_restore import invoke
 from tests.spark.test_mirror import commit, committed, topic_config
-from tests.spark.topics import delete_records, fill, make_topic
+from tests.spark.topics import delete_records, fill, make_topic, reader
 
 
 def test_an_archive_continues_by_offsets(spark, cluster, tmp_path, monkeypatch):
@@ -94,6 +94,19 @@ def test_settings_and_groups_of_a_deleted_topic(spark, cluster, tmp_path):
     assert "left out retention.bytes=2000000, because it would delete restored records" in done.stderr
     found = [topic_config(cluster, topic, name) for name in (*settings, "retention.ms")]
     assert found == ["3000000", "LogAppendTime", "-1", "86400000"]
+
+
+def test_a_repeated_restore_doubles_nothing(spark, cluster, tmp_path):
+    topic = make_topic(cluster, 1)
+    fill(cluster, topic, 5, 1)
+    invoke(archive, cluster, tmp_path, "--topics", topic)
+    cluster.delete_topic(topic)
+    make_topic(cluster, 1, name=topic)
+    fill(cluster, topic, 2, 1, first=5)  # a producer that went on is no obstacle
+    assert invoke(restore, cluster, tmp_path)[0] == {"records": 5, "mismatches": []}
+    assert f"archived records are in {topic} already" in invoke(restore, cluster, tmp_path, exit_code=1)[1]
+    assert reader(spark, cluster, topic).count() == 7
+    assert invoke(restore, cluster, tmp_path, "--records-only")[0] == {"records": 5, "mismatches": []}
 
 
 def test_a_running_job_follows_groups_without_new_records(spark, cluster, tmp_path, monkeypatch):
