@@ -93,10 +93,11 @@ def run(
             homes = {name for name, each in catalog.items() if each.cluster_id == plan.cluster_id}
             steps.bring_schemas(schemas, sources, registry, homes)
         created = plan.create()
-        for name in sorted({target or name for name in sources & catalog.keys()} - created):
-            say(f"warning: topic {name} exists, so it gets neither the archived settings nor the groups")
         if not wanted and not created:
             say(nothing)
+            return {"records": 0}
+        for name in sorted({target or name for name in sources & catalog.keys()} - created):
+            say(f"warning: topic {name} exists, so it gets neither the archived settings nor the groups")
         result = _write(frame, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}
         # The settings and positions of one topic do not fit the merged records of several.
         names = {name: target or name for name in sorted(sources & catalog.keys()) if (target or name) in created}
