@@ -51,3 +51,9 @@ def test_zookeeper_needs_a_directory_or_the_word_for_none(start, options):
 def test_zookeeper_on_any_port_stays_in_memory(start):
     server = start("zookeeper", "--port=0")
     eventually(lambda: "ready:" in server.output.read_text(), server.errors.read_text)
+
+
+def test_zookeeper_takes_only_one_of_the_two(tmp_path, start):
+    server = start("zookeeper", "--port=0", "--in-memory", f"--data-dir={tmp_path / 'data'}")
+    assert server.process.wait(30) == 2
+    assert "--in-memory cannot be combined with --data-dir" in server.errors.read_text()

@@ -29,7 +29,7 @@ def command(host: str, port: int, data_dir: Path | None, in_memory: bool, java: 
     using the jars of the installed pyspark or of the directory in ODRADEK_ZOOKEEPER_LIBS.
     """
     if in_memory and data_dir is not None:
-        raise CommandError("--in-memory cannot be combined with --data-dir")
+        raise CommandError("--in-memory cannot be combined with --data-dir", exit_code=2)
     if data_dir is None and not in_memory and port:
         raise CommandError(
             "pass --data-dir DIRECTORY to keep the cluster's topics, or --in-memory to lose them at the next stop, as "
