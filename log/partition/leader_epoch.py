@@ -86,13 +86,12 @@ class LeaderEpochCache:
         self.write_lock = TracedLock()
         """Held while the file is written. Lookups and changes never wait for it."""
         self._lock = threading.RLock()
-        # Two parallel lists, so that bisect works on plain integers.
-        self._epochs: list[int] = []
-        self._starts: list[int] = []
+        # They are parallel, so that bisect works on plain integers. Tuples take half the memory of lists.
+        self._epochs: tuple[int, ...] = ()
+        self._starts: tuple[int, ...] = ()
         if checkpoint is not None:
             checkpoint._lock = self.write_lock  # a second one for the same file would only take memory
-            for entry in checkpoint.read():
-                self._put(entry.epoch, entry.start_offset)
+            self._put(checkpoint.read())
             self.is_dirty = False
             self.is_durable = True
         self.loaded_epoch = self.latest_epoch
@@ -129,7 +128,7 @@ class LeaderEpochCache:
         if self._epochs and epoch == self._epochs[-1] and start_offset >= self._starts[-1]:
             return False
         with self._lock:
-            if not self._put(epoch, start_offset):
+            if not self._put([(epoch, start_offset)]):
                 return False
         self._write_later(is_urgent=not has_batch)
         return True
@@ -146,8 +145,8 @@ class LeaderEpochCache:
             if is_before_all or (at > 0 and self._epochs[at - 1] == epoch):
                 return False
             keep = bisect_right(self._epochs, epoch)
-            del self._epochs[keep:], self._starts[keep:]
-            self._put(epoch, offset)
+            self._epochs, self._starts = self._epochs[:keep], self._starts[:keep]
+            self._put([(epoch, offset)])
             self.is_dirty, self.is_durable = True, False
             return True
 
@@ -163,23 +162,26 @@ class LeaderEpochCache:
             at = bisect_right(self._starts, offset)
             return self._starts[at] if at < len(self._starts) else None
 
-    def _put(self, epoch: int, start_offset: int) -> bool:
-        if epoch < 0 or start_offset < 0:
-            raise ValueError(f"leader epoch {epoch} from offset {start_offset}: neither may be negative")
-        epochs, starts = self._epochs, self._starts
-        if epochs and epoch == epochs[-1] and start_offset >= starts[-1]:
-            return False
-        removed = []
-        while epochs and (epochs[-1] >= epoch or starts[-1] >= start_offset):
-            removed.append((epochs.pop(), starts.pop()))
-        # An epoch without a record ends with the next one at the same offset: that is no news, of thousands at a time.
-        if any(old >= epoch or start > start_offset for old, start in removed):
-            logger.info("leader epoch %d at offset %d replaces %s", epoch, start_offset, removed)
-        epochs.append(epoch)
-        starts.append(start_offset)
-        self.is_dirty = True
-        self.is_durable = False
-        return True
+    def _put(self, entries: Iterable[tuple[int, int]]) -> bool:
+        """Takes epochs with their start offsets, in order. Returns whether the map has changed."""
+        epochs, starts, has_changed = list(self._epochs), list(self._starts), False
+        for epoch, start_offset in entries:
+            if epoch < 0 or start_offset < 0:
+                raise ValueError(f"leader epoch {epoch} from offset {start_offset}: neither may be negative")
+            if epochs and epoch == epochs[-1] and start_offset >= starts[-1]:
+                continue
+            removed, has_changed = [], True
+            while epochs and (epochs[-1] >= epoch or starts[-1] >= start_offset):
+                removed.append((epochs.pop(), starts.pop()))
+            # An epoch without a record ends with the next one at the same offset. That is no news.
+            if any(old >= epoch or start > start_offset for old, start in removed):
+                logger.info("leader epoch %d at offset %d replaces %s", epoch, start_offset, removed)
+            epochs.append(epoch)
+            starts.append(start_offset)
+        if has_changed:
+            self._starts, self._epochs = tuple(starts), tuple(epochs)
+            self.is_dirty, self.is_durable = True, False
+        return has_changed
 
     def end_offset_for(self, requested_epoch: int, log_end_offset: int) -> tuple[int, int]:
         """(epoch, offset): the largest epoch not above the requested one, and where it ends here.
@@ -210,7 +212,7 @@ class LeaderEpochCache:
             if end_offset < 0 or not self._starts or self._starts[-1] < end_offset:
                 return
             keep = bisect_left(self._starts, end_offset)
-            del self._epochs[keep:], self._starts[keep:]
+            self._epochs, self._starts = self._epochs[:keep], self._starts[:keep]
             self.is_dirty, self.is_durable = True, False
         self._write_later()
 
@@ -223,16 +225,14 @@ class LeaderEpochCache:
             epoch = self._epochs[index - 1]
             if index == 1 and self._starts[0] == start_offset:
                 return
-            self._epochs[:index] = [epoch]
-            self._starts[:index] = [start_offset]
+            self._epochs, self._starts = (epoch, *self._epochs[index:]), (start_offset, *self._starts[index:])
             self.is_dirty, self.is_durable = True, False
         self._write_later()
 
     def clear(self) -> None:
         """Drops all entries, and from the file too."""
         with self._lock:
-            self._epochs.clear()
-            self._starts.clear()
+            self._epochs = self._starts = ()
             self.is_dirty = True
             self.is_durable = False
         self.flush()
@@ -240,9 +240,8 @@ class LeaderEpochCache:
     def replace(self, entries: Iterable[EpochEntry], start_offset: int) -> None:
         """Takes `entries` from `start_offset` on in place of all others, durably."""
         with self._lock:
-            self._epochs, self._starts = [], []
-            for epoch, offset in entries:
-                self._put(epoch, max(offset, start_offset))
+            self._epochs = self._starts = ()
+            self._put((epoch, max(offset, start_offset)) for epoch, offset in entries)
             self.is_dirty, self.is_durable = True, False
         self.flush()
 

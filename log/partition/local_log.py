@@ -171,7 +171,7 @@ class LocalLog:
         self.segments = segments
         self.recovery_point = recovery_point
         self.end = next_offset
-        self.synced = LogOffsetMetadata(recovery_point)
+        self.synced = next_offset if recovery_point == next_offset.message_offset else LogOffsetMetadata(recovery_point)
         """The records below this outlast a loss of power. It passes the recovery point, which needs the indexes too."""
         self._named: LogSegment | None = None  # the newest segment whose directory entry `sync` has covered
         self.changes = UNWATCHED
