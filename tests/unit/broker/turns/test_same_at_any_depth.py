@@ -1,5 +1,6 @@
 """Mixed requests that are sent ahead, cut at any byte, leave the same logs and responses at depth 1 and the default."""
 
+import contextlib
 from pathlib import Path
 from random import Random
 
@@ -92,24 +93,43 @@ def follow(broker, partitions):
     broker.call(FetchRequest(replica_id=2, max_wait_ms=0, topics=topics), 12)
 
 
+def next_frame(client):
+    with contextlib.suppress(ConnectionResetError):
+        return client.frame()
+
+
 def serve(broker, stream, count, random):
-    """Returns the responses, and the most that were owed at once."""
+    """Returns the responses until the connection closes, and the most that were owed at once."""
     client, frames, most, left = broker.client(), [], 0, memoryview(stream)
 
     def is_done():
         nonlocal left, most
         for _ in range(100):
-            if left and not client.end.flow.pauses:
+            if left and not (client.end.flow.pauses or client.end.closed):
                 left = left[client.socket.send(left[: random.choice((1, 2, 5, random.randrange(1, 300), 20_000))]) :]
             broker.turn(client)
             most = max(most, len(client.end.flow.owed))
             if not left or client.end.flow.pauses or random.random() < 0.1:
                 follow(broker, random.sample(REPLICATED, len(REPLICATED) // 2))
             while client.has_response and len(frames) < count:
-                frames.append(client.frame())
+                if not (frame := next_frame(client)):
+                    return True
+                frames.append(frame)
         return len(frames) == count
 
     eventually(is_done)
+    return frames, most
+
+
+def serve_all(broker, encoded, answered, random):
+    """A batch that would overtake a refused one closes its connection. Its number then stands for its response."""
+    frames, most, first = [], 0, 0
+    while len(frames) < len(answered):
+        more, owed = serve(broker, b"".join(encoded[first:]), len(answered) - len(frames), random)
+        frames, most = frames + more, max(most, owed)
+        if len(frames) < len(answered):
+            first = answered[len(frames)] + 1
+            frames.append((first - 1).to_bytes(8))
     return frames, most
 
 
@@ -121,12 +141,12 @@ def stored(broker):
 @pytest.mark.parametrize("seed", sized.seeds(20))
 def test_generated_requests(brokers, seed):
     requests = list(enumerate(drawn_requests(seed)))
-    stream = b"".join(
+    encoded = [
         encode_request(RequestHeader(message.API_KEY, version, number, "c"), message)
         for number, (message, version) in requests
-    )
+    ]
     answered = [number for number, (message, _) in requests if getattr(message, "acks", 1)]
-    (one, at_one), (default, at_default) = (serve(each, stream, len(answered), Random(seed)) for each in brokers)
+    (one, at_one), (default, at_default) = (serve_all(each, encoded, answered, Random(seed)) for each in brokers)
     assert [int.from_bytes(frame[4:8]) for frame in default] == answered
     assert default == one
     assert stored(brokers[1]) == stored(brokers[0])
