@@ -10,7 +10,6 @@ from typing import Any, Final
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._availability import is_free, when_free
 from odradek.broker.replication._health.activity import Membership
 from odradek.broker.replication._health.doubts import Doubts
@@ -19,8 +18,8 @@ from odradek.broker.replication._health.missed_news import MissedNews
 from odradek.broker.replication._health.partition_metrics import COUNTS, PartitionMetrics, counts
 from odradek.broker.replication._health.reports import Reporter
 from odradek.broker.replication._health.stalls import hosted_in
-from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers
+from odradek.broker.replication._leader.deletions import delete_and_store
 from odradek.broker.replication._leader.drains import Drains
 from odradek.broker.replication._leader.fetch_reads import Callback, PausedFetch, read_entries
 from odradek.broker.replication._leader.isr_changes import _check_front, _release_eligible, maybe_shrink_isr
@@ -59,7 +58,6 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
@@ -420,29 +418,13 @@ class ReplicaManager:
         self, timeout_ms: int, offsets: Mapping[TopicPartition, int], callback: DeleteRecordsCallback
     ) -> None:
         """Raise log starts; answer when every live replica has done so too, or at the timeout."""
-        results: dict[TopicPartition, DeleteRecordsResult] = {}
-        waiting = False
-        for tp, requested in offsets.items():
-            try:
-                if tp.topic in INTERNAL_TOPICS:
-                    raise ApiError(
-                        ErrorCode.INVALID_TOPIC_EXCEPTION, f"Cannot delete records of internal topic {tp.topic}"
-                    )
-                asked, low = partition_reads.delete_records(self.partitions.admitted(tp), requested)
-            except Exception as error:
-                code, _ = error_of(error)
-                if code is ErrorCode.UNKNOWN_SERVER_ERROR:
-                    logger.error("deleting records of %s failed", tp, exc_info=error)
-                results[tp] = DeleteRecordsResult(code, requested)
-                continue
-            results[tp] = DeleteRecordsResult(ErrorCode.NONE, asked, low)
-            waiting = waiting or low < asked
+        results = delete_and_store(self.partitions, offsets)
 
         def respond(final: dict[TopicPartition, DeleteRecordsResult]) -> None:
             self._share_starts(filter(None, map(self.partitions.get, offsets)))
             callback(final)
 
-        if waiting:
+        if any(not each.error and each.low_watermark < each.requested_offset for each in results.values()):
             operation = DelayedDeleteRecords(timeout_ms, results, self.partitions, self.metrics, respond)
             self.delayed.delete_records.try_complete_else_watch(operation, list(offsets))
         else:

@@ -315,7 +315,7 @@ def legacy_offsets(
 
 
 def delete_records(partition: Partition, requested_offset: int) -> tuple[int, int]:
-    """Raise and store the log start. Returns (offset asked for, low watermark). -1 asks for the high watermark.
+    """Raise the leader's log start. Returns (offset asked for, low watermark). -1 asks for the high watermark.
 
     Raises POLICY_VIOLATION without the delete policy, OFFSET_OUT_OF_RANGE beyond the high watermark.
     """
@@ -330,11 +330,7 @@ def delete_records(partition: Partition, requested_offset: int) -> tuple[int, in
         if offset < 0 or offset > log.high_watermark:
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE)
         log.maybe_increment_log_start_offset(offset, "client delete records deletion")
-        low_watermark = partition.low_watermark()
-    log.store_start()
-    if log.offline and partition.log in (log, None):  # after a move, the new log has stored it
-        raise log.offline_error()
-    return offset, low_watermark
+        return offset, partition.low_watermark()
 
 
 def is_consumer(replica_id: int) -> bool:

@@ -13,6 +13,11 @@ from odradek.log._disk import path_of
 from odradek.log.config import MAX_INT64
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from odradek.network.protocol.messages.delete_records import (
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+)
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.incremental_alter_configs import (
@@ -150,6 +155,23 @@ def test_logs_sync_in_parallel(broker, disk):
         clients = send(broker, *(write(topic, partition=number) for number in range(6)))
         disk.wait_for(6)
     assert [*map(results, clients)] == [[(NONE, 1)]] * 6
+
+
+def test_the_starts_of_a_wide_deletion_are_stored_in_parallel(broker, monkeypatch):
+    topic, together, fsync = written_topic(broker, partitions=24), threading.Barrier(8), os.fsync
+    arrivals = iter(range(together.parties))
+
+    def sync(fd):
+        if "recorded-log-start" in path_of(fd) and next(arrivals, None) is not None:
+            together.wait(TIMEOUT_S / 2)
+        fsync(fd)
+
+    monkeypatch.setattr(os, "fsync", sync)
+    wanted = [DeleteRecordsPartition(partition_index=number, offset=1) for number in range(24)]
+    response = broker.call(DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=topic, partitions=wanted)]), 1)
+    assert [(each.error_code, each.low_watermark) for each in response.topics[0].partitions] == [(NONE, 1)] * 24
+    assert [broker.partition(topic, number).log.stored_start for number in range(24)] == [1] * 24
+    assert (next(arrivals, None), together.broken) == (None, False)
 
 
 def test_the_names_of_a_new_log_and_of_a_new_segment_are_synced(broker, disk, monkeypatch):
