@@ -86,9 +86,14 @@ def own_session(spark: Any) -> Iterator[Any]:
     if not is_connect(spark):
         yield type(spark)(spark.sparkContext, spark._jsparkSession.cloneSession())
     elif hasattr(type(spark), "cloneSession"):
-        clone = spark.cloneSession()
+        # PySpark binds the result of `localCheckpoint` to the thread's active session, and has no setter for that.
+        clone, active = spark.cloneSession(), spark._active_session
         with contextlib.closing(clone.client):
-            yield clone
+            active.session, before = clone, getattr(active, "session", None)
+            try:
+                yield clone
+            finally:
+                active.session = before
             clone.client.release_session()
     else:
         yield spark

@@ -2,6 +2,8 @@
 
 import pytest
 
+from odradek.spark_jobs.tables._batches import own_session
+from odradek.spark_jobs.tables._upsert import detached
 from tests.spark.connect import connected, running_connect
 from tests.spark.test_effectively_once import ONCE, seen
 from tests.spark.test_stream import stream
@@ -50,3 +52,11 @@ def test_a_batch_job_is_repeated_only_if_its_rows_show_that_it_is_the_same(remot
     with pytest.raises(Exception, match=r"set odradek\.batch\.id to 0"):
         writer.option("odradek.replay.check", "count").save()
     assert seen(remote, cluster, topic) == list("01234")
+
+
+def test_a_table_job_can_join_detached_rows_in_its_own_session(remote, monkeypatch):
+    monkeypatch.setattr(type(remote), "_default_session", remote)  # as in a job
+    remote.conf.get("spark.sql.shuffle.partitions")  # the server can clone only a session that was used
+    with own_session(remote) as session:
+        assert session.range(3).join(detached(session.range(2)), "id", "left_anti").count() == 1
+    assert type(remote).active() is remote

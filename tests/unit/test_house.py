@@ -106,6 +106,7 @@ PRIVATE = {
     "spark_jobs/_pyspark/stopped_writes.py: writer.python._spark",
     "spark_jobs/_pyspark/jvm_log.py: spark._jvm",  # nor to the JVM's loggers
     "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
+    "spark_jobs/tables/_batches.py: spark._active_session",  # nor to making that copy the active one
     "spark_jobs/_pyspark/interrupts.py: context._jvm",  # nor to the interrupt of a query's thread
     # Nor can it activate the session of a writer in another thread.
     *(f"spark_jobs/_pyspark/threads.py: {name}" for name in ("writer._spark", "spark._jvm", "spark._jsparkSession")),
