@@ -43,7 +43,7 @@ def guarded(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     directory = tmp_path_factory.mktemp("logins")
     more = {
         f"listener.name.{OPEN.lower()}.oauthbearer.sasl.server.callback.handler.class": HANDLER,
-        "sasl.oauthbearer.jwks.endpoint.url": jwks(directory).as_uri(),
+        f"listener.name.{OPEN.lower()}.oauthbearer.sasl.oauthbearer.jwks.endpoint.url": jwks(directory).as_uri(),
         "sasl.oauthbearer.expected.audience": "mail,kafka",
         "sasl.oauthbearer.expected.issuer": "https://issuer",
         "connection.failed.authentication.delay.ms": "20",

@@ -7,6 +7,8 @@ from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SystemChance
 from tests.support import wire
+from tests.support.commands import run
+from tests.support.polling import eventually
 
 VALUES = [b"%d" % number for number in range(10)]
 
@@ -31,7 +33,9 @@ def test_the_start_is_refused_and_strays_are_restored(make_cluster):
     for topic in expected.keys() - {"intact"}:
         name = renamed_dir_name(TopicPartition(topic, 0), DirectoryKind.STRAY, SystemChance())
         broker.replica(topic, 0).rename(broker.data / name)
-    cluster.start()
+    broker.start()
+    eventually(lambda: "the only copy of 1 partition is not in log.dirs: recreated-0." in broker.log_file.read_text())
+    assert run("log", "give-up", "--missing", "-b", cluster.bootstrap).code == 0
     for topic, values in expected.items():
         cluster.wait_topic(topic, 1)
         wire.wait_for_end(broker, topic, len(values))
