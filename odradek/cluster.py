@@ -15,7 +15,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from odradek._calls import started
-from odradek._calls.fault import Fault
+from odradek._calls.fault import Fault, Rule
 from odradek._calls.values import Record, SchemaRegistry, config_of
 from odradek._calls.waiting import awaitable, suggesting
 from odradek.errors import ClusterConfigWarning, ClusterError, InvalidFaultError
@@ -107,8 +107,6 @@ class Cluster:
         self._process: SupervisorProcess | None = None
         self._connection: Connection | None = None
         self._description: dict[str, Any] = {}
-        self._on_change: Callable[[Fault | Callable[[], object]], None] = lambda _: None
-        """Is given each fault, and what undoes each outage."""
 
     # ------------------------------------------------------------------ from start to stop
 
@@ -463,19 +461,15 @@ class Cluster:
                 raise InvalidFaultError(f"{name} must be {_FAULT_TYPES.get(name, 'a string')}, not {value!r}")
         return self._add_fault(rule, self._on_change)
 
-    def _add_fault(self, rule: dict[str, Any], on_add: Callable[[Fault], None]) -> Fault:
-        added: dict[str, Any] = {"id": os.getpid() * 10**9 + next(_FAULT_NUMBERS), "text": rule["api"]}
-        fault = Fault(self._ask, added)
-        on_add(fault)  # first, because an interrupted call is still carried out
-        try:
-            added |= self._ask("inject", rule=rule | {"id": added["id"]})
-        except ClusterError:
-            fault._final_hits = 0
-            raise
-        if "refused" in added:
-            fault._final_hits = 0
-            raise InvalidFaultError(added["refused"])
-        return fault
+    def _add_fault(self, rule: dict[str, Any], on_add: Callable[[Rule], None]) -> Fault:
+        added = Rule(self._ask, os.getpid() * 10**9 + next(_FAULT_NUMBERS), rule["api"])
+        on_add(added)  # first, because an interrupted call is still carried out
+        added.add(rule)
+        return Fault(added)
+
+    def _on_change(self, change: started.Change) -> None:
+        if follower := started.FOLLOWERS.get(self):
+            follower(self, change)
 
     def _ask(self, do: str, **arguments: Any) -> Any:
         connection, process = self._connection, self._process

@@ -16,7 +16,7 @@ import argparse
 import contextlib
 import os
 import re
-from collections.abc import Callable, Generator, Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -26,8 +26,10 @@ from odradek._member_reports import LeftMembers
 from odradek.dev._unmocked import random_hex
 
 if TYPE_CHECKING:
+    from odradek._calls.fault import Rule
+    from odradek._calls.started import Change
     from odradek._chaos.injections import Injection
-    from odradek.cluster import Cluster, Fault, SchemaRegistry
+    from odradek.cluster import Cluster, SchemaRegistry
     from odradek.shared import SharedCluster
 
 # name of the option and of the ini key -> (default, help)
@@ -60,7 +62,7 @@ _USERS: pytest.StashKey[_FixtureUsers] = pytest.StashKey()
 # What the markers of the current test asked for when its setup began.
 _CHOICE: pytest.StashKey[Settings | str] = pytest.StashKey()
 _CHANGES: pytest.StashKey[_Changes] = pytest.StashKey()
-_FAULTS_BEFORE_CALL: pytest.StashKey[list[Fault]] = pytest.StashKey()
+_FAULTS_BEFORE_CALL: pytest.StashKey[list[Rule]] = pytest.StashKey()
 _IS_IN_BODY: pytest.StashKey[bool] = pytest.StashKey()
 _ENVIRONMENT: pytest.StashKey[dict[str, str]] = pytest.StashKey()
 # What `inject` has added during the current test.
@@ -111,16 +113,22 @@ class _Changes:
     """The faults and outages that a test or a fixture has caused, each with its cluster."""
 
     def __init__(self) -> None:
-        self.made: list[tuple[Cluster, Fault | Callable[[], object]]] = []
+        self.made: list[tuple[Cluster, Change]] = []
 
     def follow(self, cluster: Cluster, *, outages: bool) -> None:
-        cluster._on_change = lambda each: self.made.append((cluster, each)) if outages or not callable(each) else None
+        from odradek._calls.started import FOLLOWERS
+
+        def note(changed: Cluster, change: Change) -> None:
+            if outages or not callable(change):
+                self.made.append((changed, change))
+
+        FOLLOWERS[cluster] = note
 
     @property
-    def faults(self) -> list[Fault]:
+    def faults(self) -> list[Rule]:
         """Those that have not been removed."""
         found = [each for cluster, each in self.made if _is_running(cluster)]
-        return [each for each in found if not callable(each) and each._final_hits is None]
+        return [each for each in found if not callable(each) and not each.is_removed]
 
     def undo(self) -> None:
         """Try all, also after one fails."""
@@ -128,12 +136,13 @@ class _Changes:
         with contextlib.ExitStack() as stack:
             for cluster, change in made:
                 if _is_running(cluster):
-                    stack.callback(change if callable(change) else change._end)
+                    stack.callback(change if callable(change) else change.end)
 
 
 def _is_running(cluster: Cluster) -> bool:
-    """False once it has been stopped; the plugin sees a cluster only after its start."""
-    return cluster._connection is not None or not cluster._description
+    from odradek._chaos.clusters import running
+
+    return cluster in running()
 
 
 class _FixtureUsers:
@@ -487,7 +496,7 @@ def _report_faults(item: pytest.Item, report: pytest.TestReport) -> None:
     before, complaints = item.stash.get(_FAULTS_BEFORE_CALL, []), _end_injections()
     with contextlib.suppress(ClusterError):  # a cluster that has failed says so in the teardown
         own = [each for each in item.config.stash[_CHANGES].faults if each not in before]
-        if report.passed and (idle := complaints + [each._never_fired() for each in own if not each.hits]):
+        if report.passed and (idle := complaints + [each.never_fired() for each in own if not each.hits]):
             report.outcome, report.longrepr = "failed", "\n".join(idle)
 
 

@@ -21,12 +21,12 @@ class TimerTask(Entry):
     A task is in at most one timer; adding it again replaces its older entry.
     """
 
-    __slots__ = ("_timer", "delay_ms")
+    __slots__ = ("delay_ms", "in_timer")
 
     def __init__(self, delay_ms: int) -> None:
         self.next_link = None
         self.prev_link = None
-        self._timer: SystemTimer | None = None
+        self.in_timer: SystemTimer | None = None
         self.delay_ms = delay_ms
 
     def run(self) -> None:
@@ -38,11 +38,8 @@ class TimerTask(Entry):
 
         A cancelled task can be added again.
         """
-        timer = self._timer
-        if timer is None:
-            return False
-        with timer._lock:
-            return timer._wheel.remove(self)
+        timer = self.in_timer
+        return timer is not None and timer.remove(self)
 
 
 class Timer(Protocol):
@@ -116,10 +113,10 @@ class SystemTimer:
             if self._closed:
                 return
             if task.next_link is not None:
-                if task._timer is not self:
+                if task.in_timer is not self:
                     raise ValueError("the task is already scheduled on another timer")
                 wheel.remove(task)
-            task._timer = self
+            task.in_timer = self
             task.expiration_ms = now + task.delay_ms
             wheel.catch_up(now)
             if wheel.insert(task):
@@ -128,6 +125,11 @@ class SystemTimer:
                     self._changed.notify_all()
                 return
         self._executor.submit(task.run)
+
+    def remove(self, task: TimerTask) -> bool:
+        """See `TimerTask.cancel`."""
+        with self._lock:
+            return self._wheel.remove(task)
 
     def advance(self, timeout_ms: float | None) -> bool:
         if not self._await_due_bucket(timeout_ms):

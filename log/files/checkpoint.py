@@ -89,7 +89,7 @@ class CheckpointFile(NamedFile, Generic[T]):
     Reads and writes of one object exclude each other. I/O errors are raised as StorageError with `log_directory`.
     """
 
-    __slots__ = ("_format", "_lock", "_log_directory", "_parse")
+    __slots__ = ("_format", "_log_directory", "_parse", "lock")
 
     def __init__(
         self,
@@ -102,7 +102,7 @@ class CheckpointFile(NamedFile, Generic[T]):
         self._format = format_entry
         self._parse = parse_entry
         self._log_directory = shared(log_directory or os.path.dirname(self.path))
-        self._lock = TracedLock()
+        self.lock = TracedLock()
 
     def create_if_absent(self) -> None:
         """Makes an empty file, as Kafka does when it opens a checkpoint for the first time."""
@@ -115,7 +115,7 @@ class CheckpointFile(NamedFile, Generic[T]):
         """Replaces the content, durably but for what `replace_file` is told to leave out. Raises StorageError."""
         lines = [self._format(entry) for entry in entries]
         text = "\n".join([str(CHECKPOINT_VERSION), str(len(lines)), *lines]) + "\n"
-        with self._lock:
+        with self.lock:
             try:
                 replace_file(self.path, text.encode(), sync=sync, sync_name=sync_name)
             except OSError as e:
@@ -126,7 +126,7 @@ class CheckpointFile(NamedFile, Generic[T]):
 
         Raises CorruptCheckpointError, which names file and line, and StorageError when the file cannot be read.
         """
-        with self._lock:
+        with self.lock:
             try:
                 data = with_spare(lambda: watched_read(read_bytes, Path(self.path)))
             except FileNotFoundError:

@@ -90,7 +90,7 @@ class LeaderEpochCache:
         self._epochs: tuple[int, ...] = ()
         self._starts: tuple[int, ...] = ()
         if checkpoint is not None:
-            checkpoint._lock = self.write_lock  # a second one for the same file would only take memory
+            checkpoint.lock = self.write_lock  # a second one for the same file would only take memory
             self._put(checkpoint.read())
             self.is_dirty = False
             self.is_durable = True

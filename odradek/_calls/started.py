@@ -1,13 +1,17 @@
-"""The clusters that run for this process, however they were started, so that chaos reaches them all."""
+"""The clusters that run for this process, however they were started, so that the pytest plugin reaches them all."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Any, Protocol
-from weakref import WeakMethod
+from weakref import WeakKeyDictionary, WeakMethod
+
+from odradek._calls.fault import Rule
 
 Ask = Callable[..., Any]
 """Stands for a cluster: it sends a request to its supervisor."""
+Change = Rule | Callable[[], object]
+"""A fault, or what undoes an outage."""
 
 
 class Observer(Protocol):
@@ -19,6 +23,8 @@ class Observer(Protocol):
 _RUNNING: list[WeakMethod[Ask]] = []
 """Weak, because a cluster that nobody refers to ends."""
 OBSERVERS: list[Observer] = []
+FOLLOWERS: WeakKeyDictionary[Any, Callable[[Any, Change], None]] = WeakKeyDictionary()
+"""By cluster: who is told of its changes, in order to undo them."""
 
 
 def running() -> list[Ask]:

@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from odradek._calls.started import Ask
 from odradek._chaos import clusters
 from odradek._chaos.attempts import FACTS, Plan
 from odradek._chaos.settings import Choice
@@ -37,14 +38,14 @@ class _Body:
         return clusters.visiting(self._visit)
 
     @contextlib.contextmanager
-    def _visit(self, cluster: Cluster) -> Iterator[None]:
+    def _visit(self, cluster: Cluster, ask: Ask) -> Iterator[None]:
         with contextlib.suppress(ClusterError):  # a cluster that has failed says so to the test
-            cluster._ask("begin_chaos", **self._run)
+            ask("begin_chaos", **self._run)
         try:
             yield
         finally:
             with contextlib.suppress(ClusterError):
-                self.outcomes.append(cluster._ask("end_chaos") | {"cluster": str(cluster.directory)})
+                self.outcomes.append(ask("end_chaos") | {"cluster": str(cluster.directory)})
 
 
 class Bodies:

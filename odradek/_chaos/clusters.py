@@ -10,7 +10,7 @@ from typing import cast
 from odradek._calls import started
 from odradek.cluster import Cluster
 
-Visit = Callable[[Cluster], contextlib.AbstractContextManager[object]]
+Visit = Callable[[Cluster, started.Ask], contextlib.AbstractContextManager[object]]
 
 
 def running() -> list[Cluster]:
@@ -37,7 +37,7 @@ class _Visitor:
 
     def on_start(self, ask: started.Ask) -> None:
         self._visits[ask] = self._stack.enter_context(contextlib.ExitStack())
-        self._visits[ask].enter_context(self._visit(_cluster_of(ask)))
+        self._visits[ask].enter_context(self._visit(_cluster_of(ask), ask))
 
     def before_stop(self, ask: started.Ask) -> None:
         if ask in self._visits:

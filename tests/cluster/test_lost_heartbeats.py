@@ -5,6 +5,7 @@ import time
 import pytest
 
 from odradek import Cluster
+from odradek._calls.fault import RULES
 from odradek.dev._faults.kinds import COMMITS
 from tests.cluster.test_faults_are_real import GROUPS, Member, topic
 from tests.support.polling import eventually
@@ -40,5 +41,5 @@ def test_a_slow_commit_does_not_undo_a_later_one(cluster, topic):
         with cluster.inject("OffsetCommit", group=topic, delay=60, applied=rule.applied) as slow:
             cluster.produce(topic, "a", "b", "c")
             cluster.wait_for_commit(topic, topic)
-            slow._end()
+            RULES[slow].end()
     assert cluster.committed(topic, topic) == {0: 3}

@@ -78,6 +78,7 @@ def test_the_default_broker_outlives_marked_tests(project, conftest):
 RECORDING = """
 import pathlib
 import pytest
+from odradek._calls import started
 from odradek.shared import SharedCluster
 
 def note(*words):
@@ -90,8 +91,8 @@ def name(self):
     return "+".join([str(self.brokers), *given])
 
 SharedCluster.__str__ = name
-SharedCluster.start = lambda self: note("start", self)
-SharedCluster.stop = lambda self: note("stop", self)
+SharedCluster.start = lambda self: (note("start", self), started.add(self._ask))
+SharedCluster.stop = lambda self: (note("stop", self), started.remove(self._ask))
 SharedCluster.log_file = lambda self, broker: pathlib.Path("none")
 """
 

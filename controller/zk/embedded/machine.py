@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any, ClassVar, NamedTuple
 
 from odradek.controller.zk.embedded import acls, codes, records
 from odradek.controller.zk.embedded.codes import Refused
@@ -135,7 +135,7 @@ class Machine(State):
             else:
                 self._send(connection, Answer(xid, self.zxid, codes.OK, body))
         else:
-            _OTHERS.get(kind, Machine._write)(self, connection, xid, request, now)
+            self._OTHERS.get(kind, Machine._write)(self, connection, xid, request, now)
         return self._take()
 
     def disconnect(self, connection: Connection) -> None:
@@ -323,14 +323,13 @@ class Machine(State):
             self._effects = Effects()
         return effects
 
-
-# What is neither a read nor a write of znodes.
-_OTHERS: dict[int, Callable[[Machine, Connection, int, Any, Moment], None]] = {
-    codes.PING: Machine._ping,
-    codes.RECONFIG: Machine._refuse_reconfig,
-    codes.AUTH: Machine._authenticate,
-    codes.SASL: Machine._answer_token,
-    codes.SET_WATCHES: Machine._set_watches,
-    codes.SET_WATCHES2: Machine._set_watches,
-    codes.CLOSE_SESSION: Machine._close_session,
-}
+    # What is neither a read nor a write of znodes.
+    _OTHERS: ClassVar[dict[int, Callable[[Machine, Connection, int, Any, Moment], None]]] = {
+        codes.PING: _ping,
+        codes.RECONFIG: _refuse_reconfig,
+        codes.AUTH: _authenticate,
+        codes.SASL: _answer_token,
+        codes.SET_WATCHES: _set_watches,
+        codes.SET_WATCHES2: _set_watches,
+        codes.CLOSE_SESSION: _close_session,
+    }

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
+from typing import ClassVar
 
 from odradek.controller.zk.embedded import codes, owners
 from odradek.controller.zk.embedded.decoding import decode_acls
@@ -41,9 +42,9 @@ class Replay:
         # A failed multi is logged with the operations before the error, none of which took effect.
         if all(part.kind != codes.ERROR for part in parts):
             for part in parts:
-                if part.kind not in _HANDLERS:
+                if part.kind not in self._HANDLERS:
                     raise JuteError(f"unknown transaction type {part.kind}")
-                _HANDLERS[part.kind](self, part)
+                self._HANDLERS[part.kind](self, part)
         self.zxid = entry.zxid
 
     def tree(self) -> Tree:
@@ -105,6 +106,21 @@ class Replay:
                 self._remove(path, entry.zxid)
             del self._paths_by_owner[entry.session_id]
 
+    _HANDLERS: ClassVar[dict[int, Callable[[Replay, Entry], None]]] = {
+        codes.CREATE: _create,
+        codes.CREATE2: _create,
+        codes.CREATE_CONTAINER: _create,
+        codes.CREATE_TTL: _create,
+        codes.DELETE: _delete,
+        codes.DELETE_CONTAINER: _delete,
+        codes.SET_DATA: _set_data,
+        codes.RECONFIG: _set_data,
+        codes.SET_ACL: _set_acl,
+        codes.CHECK: lambda replay, entry: None,
+        codes.CREATE_SESSION: _create_session,
+        codes.CLOSE_SESSION: _close_session,
+    }
+
 
 def _listed_ephemerals(body: Reader) -> list[str]:
     """The ephemeral znodes that a closed session's transaction lists, including those that the snapshot already lacks.
@@ -115,19 +131,3 @@ def _listed_ephemerals(body: Reader) -> list[str]:
     if body.remaining() == _DIGEST_BYTES:
         return [body.text()] if body.int32() == 1 else []
     return body.texts() if body.remaining() else []
-
-
-_HANDLERS: dict[int, Callable[[Replay, Entry], None]] = {
-    codes.CREATE: Replay._create,
-    codes.CREATE2: Replay._create,
-    codes.CREATE_CONTAINER: Replay._create,
-    codes.CREATE_TTL: Replay._create,
-    codes.DELETE: Replay._delete,
-    codes.DELETE_CONTAINER: Replay._delete,
-    codes.SET_DATA: Replay._set_data,
-    codes.RECONFIG: Replay._set_data,
-    codes.SET_ACL: Replay._set_acl,
-    codes.CHECK: lambda replay, entry: None,
-    codes.CREATE_SESSION: Replay._create_session,
-    codes.CLOSE_SESSION: Replay._close_session,
-}
