@@ -7,16 +7,15 @@ import sys
 import pytest
 
 from tests.support import histories
-from tests.support.releases import SEALED_RELEASE, source_of
+from tests.support.paths import GOLDEN, ROOT
+
+RECORDED = GOLDEN / "releases" / "histories.txt"
+"""What `tests.support.histories` printed under `SEALED_RELEASE`."""
 
 
 @pytest.mark.long
-def test_recovery_cleaner_and_loaders_agree_with_that_release(tmp_path):
-    def digests(**environment):
-        command = [sys.executable, "-P", histories.__file__, tmp_path / "logs", "0", "40"]
-        return subprocess.check_output(command, env={**os.environ, **environment}, text=True).splitlines()
-
-    expected = digests(PYTHONPATH=str(source_of(SEALED_RELEASE, tmp_path / "release")))
-    assert len(expected) == 40 * 8
-    assert digests() == expected
-    assert digests(ODRADEK_NO_EXTENSIONS="1") == expected
+@pytest.mark.parametrize("environment", [{}, {"ODRADEK_NO_EXTENSIONS": "1"}], ids=["default", "pure"])
+def test_recovery_cleaner_and_loaders_agree_with_that_release(tmp_path, environment):
+    command = [sys.executable, "-m", histories.__name__, tmp_path / "logs", "0", "40"]
+    digests = subprocess.check_output(command, cwd=ROOT, env=os.environ | environment, text=True)
+    assert digests.splitlines() == RECORDED.read_text().splitlines()

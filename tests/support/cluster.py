@@ -60,6 +60,11 @@ def _test_defaults(kinds: Sequence[Kind]) -> dict[str, str]:
     return {**_SMALL_INTERNAL_TOPICS, **features}
 
 
+def main_module(tree: Path) -> str:
+    """What `python -m` runs in a source tree. The first release has no package `odradek`."""
+    return "broker" if (tree / "broker").is_dir() and not (tree / "odradek").is_dir() else "odradek"
+
+
 def python_environment() -> dict[str, str]:
     """So that child Pythons import this checkout, installed or not."""
     path = os.environ.get("PYTHONPATH")
@@ -151,9 +156,7 @@ class Broker:
         if self.kind == "kafka":
             command = self.kafka_command(properties)
         else:
-            is_first_release = (self.tree / "broker").is_dir() and not (self.tree / "odradek").is_dir()
-            module = "broker" if is_first_release else "odradek"
-            command = [self.python, "-m", module, "server", "--config", str(properties)]
+            command = [self.python, "-m", main_module(self.tree), "server", "--config", str(properties)]
         environment = {**python_environment(), **self.environment}
         self.process = ManagedProcess(
             name, [*self.prefix, *command], self.log_file, environment=environment, directory=self.tree

@@ -1,6 +1,6 @@
-"""Generated logs, and what a tree's recovery, cleaner and loaders make of them.
+"""Generated logs, and what recovery, cleaner and loaders make of them.
 
-Run as a script under any release since 0.4.0: `histories.py DIRECTORY FIRST_SEED COUNT` prints a digest for each step.
+`python -m tests.support.histories DIRECTORY FIRST_SEED COUNT` prints a digest for each step.
 """
 
 import hashlib

@@ -20,7 +20,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports
-from tests.support.cluster import CLOCK
+from tests.support.cluster import CLOCK, main_module
 from tests.support.registry import Rest, avro
 from tests.support.releases import FIXTURES, SEALED_RELEASE, TIERED_RELEASE, serving, since, source_of
 from tests.support.tiering import QUICK, TIERED_TOPIC
@@ -203,7 +203,8 @@ def main(release):
             _produce(bootstrap, "orders", ORDERS[:ARCHIVED])
             job = ["spark", "archive", "--topics=orders", f"--bootstrap-server={bootstrap}", str(data / "archive")]
             environment = {**os.environ, "PYTHONPATH": str(source), "SPARK_LOCAL_IP": "127.0.0.1"}
-            subprocess.run([sys.executable, "-m", "broker", *job], cwd=source, env=environment, check=True)
+            command = [sys.executable, "-m", main_module(source), *job]
+            subprocess.run(command, cwd=source, env=environment, check=True)
             _produce(bootstrap, "orders", ORDERS[ARCHIVED:])
             assert wait_until(lambda: len(read(bootstrap, "prices")) < len(PRICES) / 2, CLOCK, 120_000, 1_000)
             if is_tiered:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import ManagedProcess
-from tests.support.cluster import CLOCK, START_TIMEOUT_MS, STOP_TIMEOUT_S, Broker
+from tests.support.cluster import CLOCK, START_TIMEOUT_MS, STOP_TIMEOUT_S, Broker, main_module
 from tests.support.paths import GOLDEN, ROOT
 from tests.support.prerequisites import require, unavailable
 
@@ -96,7 +96,7 @@ def serving(source: Path, log_file: Path, *arguments: str, **environment: str) -
     """Run `odradek dev` or `odradek zookeeper` from a source tree. Yields the address in its ready line."""
     log_file.unlink(missing_ok=True)
     environment = {"PYTHONPATH": str(source), "XDG_STATE_HOME": str(log_file.parent), **environment}
-    command = [sys.executable, "-m", "broker", *arguments]
+    command = [sys.executable, "-m", main_module(source), *arguments]
     process = ManagedProcess(arguments[0], command, log_file, environment=environment, directory=source)
     try:
         wait_until(lambda: "ready: " in process.log_tail() or not process.is_running, CLOCK, START_TIMEOUT_MS)

@@ -6,15 +6,13 @@ from random import Random
 
 import pytest
 
-from odradek._compat.delayed_fetch import DelayedFetch
-from odradek._compat.fetch_contexts import FetchManager
-from odradek._compat.fetch_session import FetchSessionCache, PartitionKey
 from odradek.broker.api.fetch import partition_answer
 from odradek.broker.fetching import _bounds
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers
 from odradek.broker.replication._leader.isr_changes import maybe_shrink_isr
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
+from odradek.broker.replication.waiting._enough import has_enough
 from odradek.broker.requests._fetch.readers import ANY_CLIENT, params_of
 from odradek.broker.requests._fetch.wire import of_message
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
@@ -34,8 +32,6 @@ from odradek.network.protocol.messages.stop_replica import (
     StopReplicaTopicState,
 )
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.timer.chance import SeededChance
-from odradek.timer.metrics import NULL_METRICS
 from tests import sized
 from tests.support.batches import iter_batches
 from tests.support.wire import batch
@@ -49,59 +45,62 @@ _USERS = count()
 
 
 class Reference:
-    """The sessions and the wait of the released classes, which look at every partition each time."""
+    """A session and a wait that look at every partition each time."""
 
     def __init__(self, server):
-        self.server, self.session_id, self.waiting = server, 0, None
-        self.sessions = FetchManager(FetchSessionCache(1000, server.clock, SeededChance(0), NULL_METRICS))
+        self.server, self.manager = server, server.manager
+        self.wanted, self.told = {}, {}
+        """By partition number: what the session reads, in order, and the offsets that the fetcher knows."""
 
     def begin(self, request, version, principal):
-        manager, topic_id = self.server.manager, TOPIC_ID if version >= 13 else ZERO_UUID
-        self.version, self.answer, self.until_ms = version, None, self.server.clock.monotonic_ms() + WAIT_MS
-        params = params_of(of_message(request, version, {})[0], 1 << 20, ANY_CLIENT)
-        params.only_leader_without_epoch = not params.is_from_follower
-        wanted = [
-            (
-                PartitionKey("t", topic_id, each.partition),
-                FetchPartitionData(
-                    topic_id, each.fetch_offset, each.log_start_offset, each.partition_max_bytes,
-                    each.current_leader_epoch, each.last_fetched_epoch,
-                ),
-            )
-            for topic in request.topics
-            for each in topic.partitions
-        ]  # fmt: skip
-        gone = [PartitionKey("t", topic_id, n) for topic in request.forgotten_topics_data for n in topic.partitions]
-        self.context = self.sessions.context(version, self.session_id, request.session_epoch, False, wanted, gone, None)
+        self.answer, self.until_ms = None, self.server.clock.monotonic_ms() + request.max_wait_ms
+        self.params = params_of(of_message(request, version, {})[0], 1 << 20, ANY_CLIENT)
+        self.params.only_leader_without_epoch = not self.params.is_from_follower
+        self._update_session(request, TOPIC_ID if version >= 13 else ZERO_UUID)
         known = () if principal in self.server.denied else self.server.snapshot.topics["t"]
         error = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if known else ErrorCode.TOPIC_AUTHORIZATION_FAILED
-        self.refused = [(it, LogReadResult(error)) for it in self.context.cached if it.key.partition not in known]
-        self.readable = [it for it in self.context.cached if it.key.partition in known]
-        entries = [it.entry for it in self.readable]
-        results = manager.read_from_log(params, entries, False)
+        self.refused = [(TopicPartition("t", n), LogReadResult(error)) for n in self.wanted if n not in known]
+        self.entries = [(TopicPartition("t", n), data) for n, data in self.wanted.items() if n in known]
+        results = self.manager.read_from_log(self.params, self.entries, False)
         found = [result for _, result in results]
+        self.places = [each.fetch_offset_metadata for each in found]
         is_urgent = not found or any(not (each.size or each.is_nothing) for each in found)
-        if is_urgent or not params.max_wait_ms or sum(each.size for each in found) >= params.min_bytes:
+        if is_urgent or not request.max_wait_ms or sum(each.size for each in found) >= request.min_bytes:
             self._respond(results)
-        else:
-            places = [each.fetch_offset_metadata for each in found]
-            self.waiting = DelayedFetch(params, entries, places, manager, self._respond)
+
+    def _update_session(self, request, topic_id):
+        self.is_incremental = request.session_epoch > 0
+        if not self.is_incremental:
+            self.wanted, self.told = {}, {}
+        for each in request.topics[0].partitions:
+            self.wanted[each.partition] = FetchPartitionData(
+                topic_id, each.fetch_offset, each.log_start_offset, each.partition_max_bytes,
+                each.current_leader_epoch, each.last_fetched_epoch,
+            )  # fmt: skip
+        for number in (n for topic in request.forgotten_topics_data for n in topic.partitions):
+            self.wanted.pop(number, None)
+            self.told.pop(number, None)
 
     def look(self):
-        if self.waiting is not None and self.server.clock.monotonic_ms() >= self.until_ms:
-            self.waiting.force_complete()
-        elif self.waiting is not None:
-            self.waiting.try_complete()
+        if self.answer is None and (
+            self.server.clock.monotonic_ms() >= self.until_ms
+            or has_enough(self.manager, self.params, zip(self.entries, self.places, strict=True))
+        ):
+            self._respond(self.manager.read_from_log(self.params, self.entries, False))
 
     def _respond(self, results):
-        outcomes = [*self.refused, *zip(self.readable, (result for _, result in results), strict=True)]
-        _, self.session_id, sent = self.context.settle(outcomes)
-        self.waiting, self.answer = None, [self._as_sent(cached, result) for cached, result in sent]
-
-    def _as_sent(self, cached, result):
-        answer = partition_answer(TopicPartition("t", cached.key.partition), result)
-        answer.records = result.records.read() if result.size else b""
-        return plain(answer)
+        self.answer = []
+        for tp, result in (*self.refused, *results):
+            offsets = result.high_watermark, result.log_start_offset
+            if not result.size and result.is_nothing and self.told.get(tp.partition) == offsets:
+                continue
+            self.told[tp.partition] = None if result.error or result.diverging_epoch else offsets
+            # A new session has the order of its response. Later, what has records goes last, and starves no other.
+            if result.size or not self.is_incremental:
+                self.wanted[tp.partition] = self.wanted.pop(tp.partition)
+            answer = partition_answer(tp, result)
+            answer.records = result.records.read() if result.size else b""
+            self.answer.append(plain(answer))
 
 
 def plain(answer):
