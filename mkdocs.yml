@@ -40,11 +40,6 @@ markdown_extensions:
   - pymdownx.superfences
 exclude_docs: |
   hooks.py
-# Messages of release 0.1.1 cite these paths. Each page only links to its successor.
-not_in_nav: |
-  /configuration.md
-  /console.md
-  /logging.md
 validation:
   links:
     anchors: warn

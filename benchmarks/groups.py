@@ -28,7 +28,6 @@ from typing import Any
 
 from benchmarks.async_connection import AsyncConnection
 from benchmarks.charts import replace_section
-from odradek._compat.appends import append_as_leader
 from odradek.broker.coordinator.coordinator_log import Batch, Write
 from odradek.broker.groups.classic.requests import JoinRequest, JoinResult, SyncRequest, SyncResult
 from odradek.broker.groups.config import GroupConfig
@@ -63,6 +62,7 @@ from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.purgatory import Purgatory
 from odradek.timer.scheduler import ManualScheduler
 from odradek.timer.timer import SystemTimer
+from tests.support.appends import append_as_leader
 
 DOCS = Path(__file__).resolve().parent.parent / "docs"
 PARTITION = TopicPartition("__consumer_offsets", 0)

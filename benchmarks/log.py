@@ -30,7 +30,6 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.charts import replace_section
-from odradek._compat.appends import append_as_leader
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager, LogManagerSettings
@@ -42,6 +41,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import ManualClock, SystemClock
 from odradek.timer.scheduler import ManualScheduler
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 
 TP = TopicPartition("bench", 0)

@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.charts import replace_section
-from odradek._compat.appends import append_as_leader
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.config import LogConfig
@@ -31,6 +30,7 @@ from odradek.network.allocator import keep_freed_memory
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import ManualScheduler
+from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 
 NOW = 1_700_000_000_000

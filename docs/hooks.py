@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 
 from mkdocs.config.defaults import MkDocsConfig
-from mkdocs.structure.files import File, Files, InclusionLevel
+from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -17,24 +17,12 @@ PAGES = {
     "reference/changelog.md": "CHANGELOG.md",
 }
 """Pages of the site, and the file at the root that each shows."""
-MOVED = {
-    "monitoring/dashboards.md": "metrics.md",
-    "operations/hung-disks.md": "storage-recovery.md",
-    "operations/lost-data-directory.md": "replacing-a-broker.md",
-    "operations/replacing-a-disk.md": "storage-recovery.md",
-    "operations/tiered-recovery.md": "storage-recovery.md",
-    "operations/unclean-shutdown.md": "storage-recovery.md",
-}
-"""Earlier pages, and the page beside each that has its content."""
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
-    """Add the pages of `PAGES` and `MOVED`."""
+    """Add the pages of `PAGES`."""
     for name, source in PAGES.items():
         files.append(File.generated(config, name, content=(ROOT / source).read_text(encoding="utf-8")))
-    for name, target in MOVED.items():
-        content = f"# Moved\n\nThis page is now part of [{target}]({target}).\n"
-        files.append(File.generated(config, name, content=content, inclusion=InclusionLevel.NOT_IN_NAV))
     return files
 
 

@@ -11,19 +11,12 @@ repository are subpackages; in a checkout they are symbolic links.
 
 from __future__ import annotations
 
-import sys
 from typing import TYPE_CHECKING
-
-from _odradek_aliases import AliasFinder
 
 if TYPE_CHECKING:
     from odradek.cluster import Cluster, ClusterError
 
 __all__ = ["Cluster", "ClusterError"]
-
-# Moved modules keep their earlier names also where no .pth file runs: in a checkout and in the zip for Spark.
-if AliasFinder not in sys.meta_path:
-    sys.meta_path.insert(0, AliasFinder)
 
 
 def __getattr__(name: str) -> object:

@@ -17,8 +17,8 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-PACKAGES = ("_compat", "_platform", "client", "log", "network", "schemas", "spark_jobs", "timer")
-MODULES = ("_odradek_aliases.py", "pyspark_odradek.py", "pyspark_odradek_segments.py")
+PACKAGES = ("_platform", "client", "log", "network", "schemas", "spark_jobs", "timer")
+MODULES = ("pyspark_odradek.py", "pyspark_odradek_segments.py")
 _FUTURE = b"from __future__ import annotations\n"
 # No installer has checked the zip's Python or its libraries.
 _CHECK_PYTHON = b"""
@@ -66,8 +66,6 @@ def build_zip(target: Path) -> int:
     files = {str(path.relative_to(package.parent)): path.read_bytes() for path in paths}
     first = (package / "__init__.py").read_bytes().replace(b"\r\n", b"\n")
     files["odradek/__init__.py"] = first.replace(_FUTURE, _FUTURE + _CHECK_PYTHON, 1) + _EPILOGUE
-    # Python runs no .pth file from a zip, so `import spark_jobs` itself has to enable the aliases.
-    files["spark_jobs/__init__.py"] = files["odradek/spark_jobs/__init__.py"]
     target.parent.mkdir(parents=True, exist_ok=True)
     with zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED) as archive:
         for name, content in sorted(files.items()):

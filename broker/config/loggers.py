@@ -28,7 +28,7 @@ KAFKA_LOGGERS: dict[str, tuple[str, ...]] = {
         "controller.partition_state_machine",
         "controller.replica_state_machine",
     ),
-    "kafka.authorizer.logger": ("kafka.authorizer.logger", "broker.requests.authorization"),
+    "kafka.authorizer.logger": ("kafka.authorizer.logger",),
     # Classes that operators turn up when something is wrong.
     "kafka.controller.KafkaController": ("controller",),
     "kafka.controller.ZkPartitionStateMachine": ("controller.partition_state_machine",),

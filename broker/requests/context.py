@@ -7,8 +7,6 @@ request processing is enabled, when every field is set.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cached_property
-from importlib import import_module
 from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.cluster.features import Features
@@ -21,7 +19,6 @@ from odradek.broker.requests._subsystems import Administration, Authorization, C
 from odradek.broker.requests.start_gate import StartGate
 from odradek.broker.security.revocations import Revocations
 from odradek.controller.feature_levels import TIERED_STORAGE
-from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.worker import Workers
 
 if TYPE_CHECKING:
@@ -87,8 +84,6 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         self.start_gate = StartGate()
         self.holds = Holds()
         self.isolation = Isolation()
-        self.repeated_fetches = None
-        """The broker does not use this released name."""
         self.read_ahead = ReadAhead(1)
         self.stall_gate: Callable[[Any], bool] | None = None
         """Set only while a log directory keeps requests away. It gets each call, and says whether it has taken it."""
@@ -122,14 +117,6 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         """Give handlers the components of a subsystem, which is an instance of a base class."""
         for name, component in vars(subsystem).items():
             setattr(self, name, component)
-
-    @cached_property
-    def fetch_manager(self) -> Any:
-        """A released name: a `FetchManager` for programs, with sessions of its own. The broker does not use it."""
-        contexts = import_module("odradek.broker.fetching.fetch_contexts")
-        sessions = import_module("odradek.broker.fetching.fetch_session")
-        slots = self.config.get_int("max.incremental.fetch.session.cache.slots")
-        return contexts.FetchManager(sessions.FetchSessionCache(slots, self.clock, self.chance, NULL_METRICS))
 
     @property
     def is_controller(self) -> bool:

@@ -15,10 +15,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.log._disk import awaited, read_through
 from odradek.network.protocol._file_range import FileRange, release_parts
-from odradek.network.server import mute
 from odradek.network.server._baton import Baton, Replaced
 from odradek.network.server._flow import CLOSING, OUTPUT, THROTTLED
-from odradek.network.server.mute import REFUSED, TRANSITIONS
 from odradek.network.server.outbox import COLD, DONE, ShortFile, read_small_ranges
 from odradek.network.server.request import (
     _AGAIN,
@@ -45,19 +43,6 @@ logger = logging.getLogger("network.server.response_writer")
 _SHORT = 1024
 _ENDINGS: Final = frozenset({SEND, NO_OP, CLOSE_CONNECTION})
 _HUNG_UP = getattr(select, "POLLRDHUP", None)
-
-
-def _after_response(state: int) -> int:
-    """RESPONSE_SENT, then UNMUTE where no throttle runs; states without a response to wait for stay."""
-    sent = TRANSITIONS[mute.RESPONSE_SENT][state]
-    if sent == REFUSED:
-        sent = state
-    unmuted = TRANSITIONS[mute.UNMUTE][sent]
-    return sent if unmuted == REFUSED else unmuted
-
-
-ANSWERED: Final = tuple(_after_response(state) for state in range(len(mute.STATE_NAMES)))
-"""A released name: the mute state when the response is out."""
 
 
 class ResponseWriter:

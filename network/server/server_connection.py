@@ -7,8 +7,7 @@ from io import BytesIO
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.network.protocol.api import ApiKey
-from odradek.network.server import _flow
-from odradek.network.server._flow_names import FlowNames
+from odradek.network.server._flow import Flow
 from odradek.network.server.outbox import Outbox
 
 if TYPE_CHECKING:
@@ -19,12 +18,6 @@ if TYPE_CHECKING:
     from odradek.network.server.connection_info import ConnectionInfo
     from odradek.network.server.request import Request
     from odradek.network.server.transport import Transport
-
-# Released names for the bits of `hold`.
-HOLD_MEMORY: Final = _flow.MEMORY
-HOLD_OUTPUT: Final = _flow.OUTPUT
-HOLD_CLOSING: Final = _flow.CLOSING
-HOLD_DRAINING: Final = _flow.DRAINING
 
 _ARRIVED_BYTES: Final = 8 << 20
 """More than a socket's receive buffer holds by default. It ends the reading of a peer that keeps sending."""
@@ -45,7 +38,7 @@ class KnownHeader(NamedTuple):
     group: list[Request]
 
 
-class ServerConnection(FlowNames):
+class ServerConnection:
     """Buffers, progress and pending output of a connection. Only its processor touches it."""
 
     __slots__ = (
@@ -86,7 +79,7 @@ class ServerConnection(FlowNames):
         self.fd = transport.fileno()
         self.address = address
         self.authenticator: Authenticator | None = None
-        self.flow = _flow.Flow()
+        self.flow = Flow()
         self.last_active_ns = info.opened_ns = now_ns
         # Input: bytes that came together with an earlier request, the first few bytes of a frame, or a part of a body.
         self.ahead: memoryview | None = None

@@ -1,20 +1,17 @@
 """The behaviour that the command line and the console get from the shared client."""
 
-import pytest
-
-from odradek._compat.console_fetching import fetch
-from odradek._compat.pipeline import Pipeline
 from odradek.broker.console.api.produce import RecordProducer
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import LATEST, offsets
+from odradek.broker.console.records._responses import responses
 from odradek.cli._records.bench_produce import ProduceLoad
 from odradek.cli._records.consume import Reader
 from odradek.client.group_offsets import EARLIEST
-from odradek.network.protocol.errors import ErrorCode
+from odradek.log.records.record import iter_records
 from odradek.network.protocol.messages.produce import ProduceResponse
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
-from tests.support import commands, wire
+from tests.support import commands
 from tests.support.lost_responses import forget_batch, lose_responses
 from tests.support.polling import eventually
 
@@ -53,7 +50,8 @@ def test_the_console_follows_a_new_leader(client, topic):
     topic.write(b"a")
     stale = client.metadata([topic.name])
     topic.move()
-    assert [record.value for record in fetch(client, {topic.first: 0}, 0)[topic.first].records] == [b"a"]
+    [batch] = responses(client, {topic.first: 0}, 0)[topic.first].batches
+    assert [record.value for record in iter_records(batch)] == [b"a"]
     assert offsets(client, stale, [topic.first], LATEST) == {topic.first: 1}
 
 
@@ -63,47 +61,6 @@ def test_the_console_stores_a_record_once_when_the_response_is_lost(client, topi
     question = Question({"topic": topic.name, "partition": 0, "value": "b"})
     assert RecordProducer(client.clock, SeededChance(0)).produce(client, question) == {"partition": 0, "offset": 1}
     assert topic.values() == [b"a", b"b"]
-
-
-def test_the_released_pipeline_reports_each_request(client, topic):
-    acknowledged = {}
-    pipeline = Pipeline(client, topic.name, 2, acknowledged.__setitem__)
-    for number in range(3):
-        pipeline.send(number, 0, wire.produce_request(topic.name, wire.batch([b"a", b"b"])))
-    pipeline.flush()
-    pipeline.close()
-    assert {n: each.responses[0].partition_responses[0].base_offset for n, each in acknowledged.items()} == {
-        0: 0, 1: 2, 2: 4
-    }  # fmt: skip
-
-
-@pytest.mark.parametrize("acks", [0, -1])
-def test_the_released_pipeline_sends_a_request_as_it_is(client, topic, acks):
-    acknowledged = {}
-    request = wire.produce_request(topic.name, wire.batch([b"a"]), acks=acks)
-    other = wire.produce_request(topic.name, wire.batch([b"b"]), partition=1)
-    request.topic_data[0].partition_data += other.topic_data[0].partition_data
-    Pipeline(client, topic.name, 2, acknowledged.__setitem__).send(7, 0, request)
-    eventually(lambda: topic.values() == [b"a"], "the record")
-    partitions = acknowledged[7] and {each.index for each in acknowledged[7].responses[0].partition_responses}
-    assert partitions == ({0, 1} if acks else None)
-
-
-@pytest.mark.parametrize(
-    ("refusal", "reported"),
-    [(ErrorCode.INVALID_RECORD, ErrorCode.INVALID_RECORD), (ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.NONE)],
-)
-def test_the_released_pipeline_reports_a_final_error_and_continues(client, topic, monkeypatch, refusal, reported):
-    acknowledged = {}
-    forget_batch(monkeypatch, 1, refusal)
-    pipeline = Pipeline(client, topic.name, 1, acknowledged.__setitem__)
-    for number, value in enumerate([b"a", b"b"]):
-        pipeline.send(number, 0, wire.produce_request(topic.name, wire.batch([value])))
-    pipeline.flush()
-    pipeline.close()
-    codes = {n: each.responses[0].partition_responses[0].error_code for n, each in acknowledged.items()}
-    assert codes == {0: reported, 1: ErrorCode.NONE}
-    assert topic.values() == ([b"b"] if reported else [b"a", b"b"])
 
 
 def test_the_latency_of_a_throttled_bench_excludes_the_wait_for_the_next_records(client, topic):

@@ -12,8 +12,6 @@ from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.client_metrics_keys import CLIENT_METRICS_KEYS
 from odradek.broker.config.group_keys import GROUP_KEYS
 from odradek.broker.config.topic_keys import TOPIC_KEYS
-from odradek.broker.console.api.changes import CHANGES
-from odradek.broker.console.room import READERS
 from odradek.cli.main import odradek
 from odradek.spark_jobs.option_table import TABLE, Taken
 from tests.support import metrics_page
@@ -38,7 +36,6 @@ def current():
     found = set(_commands(odradek, "odradek"))
     found |= {f"config {resource} {key}" for resource, keys in _CONFIGS.items() for key in keys}
     found |= {f"spark-option {each.name}" for each in TABLE if each.taken is not Taken.REFUSED}
-    found |= {f"route /console/api/{name}" for name in (*READERS, *CHANGES)}
     # tests/contract/test_metrics.py compares this page with a running broker.
     mbeans = metrics_page.PAGE.read_text().removesuffix(metrics_page.further_section())
     rows = re.findall(r"^\| `[^|]*` \| (`.*)", mbeans, re.MULTILINE)
@@ -46,9 +43,6 @@ def current():
     found |= {f"metric {name}" for name in dashboard_series()}
     for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
         found |= {f"import {each}" for each in documented_imports(page.read_text())}
-    for package in PACKAGES:
-        for file in (ROOT / package).rglob("*.py"):
-            found |= {f"logger {name}" for name in re.findall(r'getLogger\("([\w.]+)"\)', file.read_text())}
     return found
 
 

@@ -2,9 +2,9 @@
 
 import zipfile
 
-from _odradek_aliases import PACKAGES
 from tests.installation.environments import build
 from tests.support.fetched import extract
+from tests.support.house import FOLDERS
 from tests.support.native_walk import MODULE
 from tests.support.paths import ROOT
 
@@ -19,7 +19,7 @@ def test_every_top_level_name_contains_odradek(wheel):
 
 
 def test_every_file_of_the_packages_is_installed_below_odradek(wheel):
-    folders = {ROOT / name: name for name in PACKAGES}
+    folders = {ROOT / name: name for name in FOLDERS}
     folders |= {path: path.name for path in (ROOT / "odradek").iterdir() if not path.is_symlink()}
     expected = {
         f"odradek/{name}/{path.relative_to(folder)}"

@@ -6,13 +6,13 @@ import re
 
 import pytest
 
-from _odradek_aliases import PACKAGES
 from odradek import Cluster
 from odradek.dev.processes import ManagedProcess, free_ports
 from odradek.network.version import VERSION
 from tests.installation.environments import Environment, write
 from tests.installation.interface import documented_imports, listed
 from tests.site.test_start import ADDRESS
+from tests.support.house import FOLDERS
 from tests.support.polling import eventually
 from tests.support.releases import EMBEDDED_RELEASE, KAFKA4_RELEASE, TIERED_RELEASE, since, source_of
 
@@ -33,13 +33,11 @@ def release(commit, tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def upgraded(commit, release, wheel, tmp_path_factory):
+def upgraded(release, wheel, tmp_path_factory):
     """An environment that had the release and now has the wheel."""
     environment = Environment(tmp_path_factory.mktemp("upgraded"))
     environment.install(release)
-    shown = environment.evaluate("import broker.cli.main as main; print(main.__name__)")
-    earlier_names = {EMBEDDED_RELEASE: "broker.cli.main", KAFKA4_RELEASE: "odradek.broker.cli.main"}
-    assert shown == earlier_names.get(commit, "odradek.cli.main")
+    assert environment.run("odradek", "--version") != f"odradek, version {VERSION}"
     environment.install("--upgrade", wheel)
     return environment
 
@@ -66,8 +64,8 @@ def dev_cluster(environment, directory, *options):
 
 
 def test_the_upgrade_leaves_no_old_module(upgraded):
-    assert [path for package in PACKAGES for path in (upgraded.site_packages / package).rglob("*.py")] == []
-    assert upgraded.run(upgraded.python, "-m", "broker", "--version") == f"odradek, version {VERSION}"
+    assert [path for package in FOLDERS for path in (upgraded.site_packages / package).rglob("*.py")] == []
+    assert upgraded.run(upgraded.python, "-m", "odradek", "--version") == f"odradek, version {VERSION}"
 
 
 def test_documented_imports_are_in_the_public_interface(release):

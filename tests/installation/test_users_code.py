@@ -2,14 +2,14 @@
 
 import pytest
 
-from _odradek_aliases import PACKAGES
 from odradek import Cluster
 from tests.installation.environments import users_project, write
 from tests.site.test_start import ADDRESS, blocks
+from tests.support.house import FOLDERS
 from tests.support.paths import ROOT
 
 USERS_BROKER = "import broker; from broker import orders; print(broker.OWNER, orders.COUNT)"
-SAME_NAMES = {f"{name}.py": "OWNER = 'user'\n" for name in PACKAGES}
+SAME_NAMES = {f"{name}.py": "OWNER = 'user'\n" for name in FOLDERS}
 
 
 def test_an_installed_package_survives_install_and_uninstall(environment, requirement, tmp_path):

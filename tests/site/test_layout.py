@@ -3,16 +3,11 @@
 import re
 from pathlib import Path
 
-import pytest
-
-from tests.site.page_index import CONFIG, SECTIONS, pages_of
+from tests.site.page_index import SECTIONS, pages_of
 from tests.site.test_site import FOLDERS
 from tests.support.paths import ROOT
 
 DOCS = ROOT / "docs"
-CITED_BY_RELEASES = {"configuration.md", "console.md", "logging.md"}
-"""Pages that error messages and config descriptions of release 0.1.1 name."""
-
 BINARY = {".png", ".pyc", ".so"}
 
 
@@ -21,16 +16,8 @@ def test_each_section_has_a_folder_of_its_own():
     assert sorted(folders) == sorted([each.name] for each in DOCS.iterdir() if any(each.glob("*.md")))
 
 
-def test_only_the_index_and_cited_pages_lie_outside_the_folders():
-    assert {page.name for page in DOCS.glob("*.md")} == {"README.md", *CITED_BY_RELEASES}
-    assert set(CONFIG["not_in_nav"].split()) == {f"/{name}" for name in CITED_BY_RELEASES}
-
-
-@pytest.mark.parametrize("name", sorted(CITED_BY_RELEASES))
-def test_a_cited_page_leads_to_its_successor(name):
-    [target] = re.findall(r"\]\((.*?)\)", (DOCS / name).read_text(encoding="utf-8"))
-    assert Path(target).name == name
-    assert target in pages_of(CONFIG["nav"])
+def test_only_the_index_lies_outside_the_folders():
+    assert {page.name for page in DOCS.glob("*.md")} == {"README.md"}
 
 
 def test_the_readme_names_each_package_and_links_to_the_index():
@@ -50,4 +37,4 @@ def test_every_path_into_the_manual_leads_to_a_current_page():
         text = re.sub(r'(?:ROOT / "docs"|DOCS)((?: / "[^"]*")+)', lambda m: "docs" + re.sub('[ "]', "", m[1]), text)
         named |= {(str(file.relative_to(ROOT)), path) for path in re.findall(r"(?<![\w/-])docs/([\w/.-]*\w)", text)}
     assert len(named) > 100
-    assert {(file, path) for file, path in named if path in CITED_BY_RELEASES or not (DOCS / path).exists()} == set()
+    assert {(file, path) for file, path in named if not (DOCS / path).exists()} == set()

@@ -12,10 +12,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-import _odradek_aliases
-
 ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = (*sorted(_odradek_aliases.PACKAGES), "odradek")
+FOLDERS = ("broker", "controller", "log", "network", "spark_jobs", "timer")
+"""The top-level folders that are installed below `odradek`."""
+PACKAGES = (*FOLDERS, "odradek")
 
 _NAMEDTUPLE = {"_replace", "_asdict", "_fields", "_make"}
 _CLOCK = {

@@ -36,7 +36,6 @@ BELOW: dict[str, tuple[str, ...]] = {
     "odradek.dev": _DAEMON,
     "odradek._processes": (*_DAEMON, "odradek.dev"),
     "odradek.cli": (*_DAEMON, "spark_jobs", "odradek._registry", "odradek.dev", "odradek._processes"),
-    "odradek._compat": (*_DAEMON, "odradek.cli"),
     "odradek.container": (*_DAEMON, "odradek.dev", "odradek._processes", "odradek.cli"),
     "odradek": (*_DAEMON, "odradek.dev", "odradek.cli"),
     "odradek.testing": (*_DAEMON, "odradek.dev", "odradek.container", "odradek"),

@@ -37,12 +37,6 @@ def test_a_submitted_job_file_hides_no_module():
     assert {file.stem for file in FOLDER.glob("*.py")} & sys.stdlib_module_names == set()
 
 
-def test_the_released_name_of_the_html_module():
-    from odradek.spark_jobs.jobs.html import paragraph
-
-    assert paragraph("<") == "<p>&lt;</p>"
-
-
 def test_the_launcher_runs_a_job_from_the_zip(archive, tmp_path):
     script = tmp_path / "jobs.py"
     assert [CliRunner().invoke(command, ["launcher", str(script)]).exit_code for _ in range(2)] == [0, 0]

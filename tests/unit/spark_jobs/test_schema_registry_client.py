@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 
 from odradek.network.client import _long_waits
+from odradek.schemas import registry as registry_module
 from odradek.schemas._identity import Guid
 from odradek.schemas.registry import (
     AVRO,
@@ -27,7 +28,6 @@ from odradek.schemas.registry import (
     open_registry,
 )
 from odradek.spark_jobs._settings import contact
-from odradek.spark_jobs.schemas import registry as registry_module
 from odradek.spark_jobs.schemas._outages import open_for_query
 from tests.support.certificates import Authority
 

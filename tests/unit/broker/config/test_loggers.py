@@ -1,24 +1,25 @@
 from __future__ import annotations
 
 import logging
+import re
 
 import pytest
 
-from _odradek_aliases import MOVED
 from odradek.broker.config import loggers
 from odradek.network.protocol.errors import ApiError
+from tests.support.house import FOLDERS
 from tests.support.paths import ROOT
 
-# Loggers that are no file's own: they are called as in Kafka.
-OF_NO_FILE = {"kazoo", "kafka.request.logger", "kafka.authorizer.logger"}
+# A library's, two that are named by constants, and one that Kafka's own log4j.properties sets but nothing writes to.
+WITHOUT_LITERAL = {"kazoo", "kafka.request.logger", "kafka.authorizer.logger", "network.server.request_channel"}
 
 
-def test_every_name_stands_for_code_that_is_there() -> None:
+def test_every_name_stands_for_a_logger_that_is_used() -> None:
+    source = "".join(path.read_text() for folder in FOLDERS for path in (ROOT / folder).rglob("*.py"))
+    used = {*WITHOUT_LITERAL, *re.findall(r'getLogger\("([\w.]+)"\)', source)}
     for names in loggers.KAFKA_LOGGERS.values():
         for name in names:
-            if name not in OF_NO_FILE:
-                path = ROOT / MOVED.get(name, name).replace(".", "/")
-                assert path.is_dir() or path.with_suffix(".py").is_file(), name
+            assert any(f"{each}.".startswith(f"{name}.") for each in used), name
 
 
 def test_a_level_of_kafkas_name_is_ours(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -7,7 +7,6 @@ from itertools import islice
 import msgpack
 import pytest
 
-from odradek._compat import console_fetching as fetching
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.records import _budget, _scan, browse
@@ -17,7 +16,6 @@ from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import encode_wrapper
 from odradek.log.records.record import Record
 from odradek.log.records.varint import encode_varlong
-from odradek.log.topic_partition import TopicPartition
 from tests import sized
 from tests.unit.broker.console.logs import Log, Topic, generated_log
 
@@ -106,11 +104,9 @@ def test_a_recreated_topic_is_read_from_its_start(monkeypatch, old_id, new_id, c
     assert (page["recreated"], places([page])) == (True, [(0, offset) for offset in range(count)])
 
 
-def test_requests_and_functions_of_earlier_releases_work(monkeypatch):
+def test_a_page_starts_at_cursors(monkeypatch):
     topic = Topic(monkeypatch, [log_of([b"a", b"b", b"c"]), log_of([b"d"])])
     assert places([topic.page(start="cursors", cursors={"0": 1})]) == [(0, 1), (0, 2)]
-    (fetched,) = fetching.fetch(None, {TopicPartition("t", 0): 1}, 0).values()
-    assert ([each.value for each in fetched.records], fetched.next_offset) == ([b"b", b"c"], 3)
 
 
 def test_old_message_formats_are_read_in_both_directions(monkeypatch):

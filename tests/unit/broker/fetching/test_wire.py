@@ -2,11 +2,12 @@
 
 import os
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
 from odradek.broker.api.fetch import partition_answer
-from odradek.broker.fetching.fetch_session import CachedPartition, PartitionKey
+from odradek.broker.fetching._sessions import PartitionKey
 from odradek.broker.replication.results import EpochEndOffset, LogReadResult
 from odradek.broker.requests._fetch.wire import (
     FIRST_ENCODED_VERSION,
@@ -139,7 +140,7 @@ def test_what_is_encoded_is_what_the_codec_encodes(version, file):
             response.responses.append(FetchableTopicResponse(topic=name, topic_id=topic_id, partitions=[]))
             for _ in range(random.choice((1,) * 10 + (2, 3, 4, 130))):
                 key, result = PartitionKey(name, topic_id, number(random, 32)), a_result(random, version, file)
-                outcomes.append((CachedPartition(key, None), result))
+                outcomes.append((SimpleNamespace(key=key), result))
                 response.responses[-1].partitions.append(partition_answer(TopicPartition(name, key.partition), result))
         header, copy_bytes = RequestHeader(1, version, number(random, 32)), random.choice((0, 20_000, 1 << 20))
         parts = encode_topics(version, outcomes, copy_bytes)
@@ -154,11 +155,4 @@ def test_what_is_encoded_is_what_the_codec_encodes(version, file):
     "result", [LogReadResult(ErrorCode.OFFSET_OUT_OF_RANGE), LogReadResult(diverging_epoch=EpochEndOffset(1, 2))]
 )
 def test_errors_and_divergence_are_left_to_the_codec(result):
-    assert encode_topics(17, [(CachedPartition(PartitionKey("a", bytes(16), 0), None), result)], 0) is None
-
-
-def test_the_high_watermark_is_sent_again_after_a_divergence():
-    """A follower only truncates on such a response, and may have nothing left to fetch."""
-    cached = CachedPartition(PartitionKey("a", bytes(16), 0), None)
-    cached.note_sent(LogReadResult(high_watermark=12, diverging_epoch=EpochEndOffset(1, 12)))
-    assert [cached.note_sent(LogReadResult(high_watermark=12)) for _ in range(2)] == [True, False]
+    assert encode_topics(17, [(SimpleNamespace(key=PartitionKey("a", bytes(16), 0)), result)], 0) is None

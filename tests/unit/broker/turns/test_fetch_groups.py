@@ -2,15 +2,10 @@
 
 import pytest
 
-from odradek._compat.fetch_shapes import FetchShape
-from odradek.broker.api.fetch import consumer_params, respond_to_consumer
-from odradek.broker.fetching.fetch_session import PartitionKey
 from odradek.broker.replication._leader import partition_reads
-from odradek.broker.replication.results import FetchPartitionData
 from odradek.broker.requests._fetch.sessions import SessionReader
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.turns import fetch as fetch_groups
-from odradek.broker.turns.calls import call_of
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -216,23 +211,6 @@ def test_the_handler_pool_responds_to_the_consumer_of_one_partition(broker, topi
     broker.turn(client)
     write(broker, topic, 0)
     assert counts(client.response()) == {0: 1}
-
-
-def test_the_functions_for_a_consumer_of_one_partition_still_serve_it(broker, topic, monkeypatch):
-    requests, clients = [], [broker.client() for _ in range(3)]
-    monkeypatch.setattr(fetch_groups, "serve", lambda _, __, group, ___: requests.extend(each for each, _ in group))
-    for client, offsets in zip(clients, ({0: 0}, {0: 5}, {1: 0}), strict=True):
-        fetch(client, topic, offsets, (7, 0))
-    broker.turn(*clients)
-    shape = FetchShape(requests[0])
-    assert [shape.position_in(request) for request in requests] == [(7, 0, 0), (7, 0, 5), None]
-    write(broker, topic, 0)
-    key, wanted = PartitionKey(topic, bytes(16), 0), FetchPartitionData(bytes(16), 0, -1, 1000, -1)
-    params = consumer_params(shape.message, shape.version, 1000)
-    ((tp, result),) = broker.context.replica_manager.read_from_log(params, [(TopicPartition(topic, 0), wanted)], False)
-    context = broker.context.fetch_manager.context(shape.version, 0, -1, False, [(key, wanted)], (), None)
-    respond_to_consumer(call_of(requests[0], broker.context), context, key, tp, result)
-    assert (params.max_bytes, counts(clients[0].response())) == (1000, {0: 1})
 
 
 def test_records_that_have_left_the_page_cache_are_sent(broker, topic, monkeypatch):

@@ -27,6 +27,7 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from odradek.network.protocol.messages.produce import PartitionProduceData
+from odradek.network.server._flow import THROTTLED
 from tests.support.wire import batch, fresh_name, produce_request, records_of
 from tests.unit.broker.turns.driven import driven_broker
 
@@ -251,7 +252,7 @@ def test_a_quota_throttles_only_its_client(tmp_path):
         modest, greedy = (client.response() for client in clients.values())
         assert modest.throttle_time_ms == 0 < greedy.throttle_time_ms
         assert greedy.responses[0].partition_responses[0].base_offset == 2
-        assert [bool(client.end.mute_state) for client in clients.values()] == [False, True]
+        assert [bool(client.end.flow.pauses & THROTTLED) for client in clients.values()] == [False, True]
 
 
 def test_commits_share_a_write_and_keep_their_own_errors(broker, topic, writes):

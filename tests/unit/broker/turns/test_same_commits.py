@@ -8,7 +8,6 @@ from threading import get_ident
 
 import pytest
 
-from odradek._compat.commit_shapes import CommitShape
 from odradek.broker.api.offset_commit import uniform_result
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
@@ -314,14 +313,3 @@ def test_a_batch_of_offsets_equals_the_general_builder(version, codec):
         for partition, value in offsets.items():
             builder.append(1_234, keys.offset(group, partition), values.offset_value(value, version))
         assert offsets_batch(group, offsets, version, 1_234, codec) == builder.build()
-
-
-def test_a_commit_shape_recognizes_other_offsets_only():
-    header = RequestHeader(OffsetCommitRequest.API_KEY, 9, 1, "c")
-    first, later, other = (
-        request_of(header, encode_request(header, simple_commit("g", indexes, offset)))
-        for indexes, offset in (((0, 1), 5), ((0, 1), 6), ((0, 2), 6))
-    )
-    shape = CommitShape.of(first)
-    assert (shape.offsets_in(later), shape.offsets_in(other)) == ((6, 6), None)
-    assert shape.response_body == parse_commit(later)[3]

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.fetching.fetch_session import FetchSession, PartitionKey
+from odradek.broker.fetching._sessions import PartitionKey
 from odradek.broker.replication.follower.fetch_session_client import FetchSessionClient
 from odradek.broker.replication.follower.fetch_state import PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import LOOK_AT_ALL_MS, FetchStates, Wanted
@@ -17,6 +17,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.fetch import FetchRequest, FetchResponse
 from odradek.network.protocol.uuids import ZERO_UUID
 
+Session = dict[PartitionKey, FetchPartitionData]
 VERSION = 17
 PLACES = [TopicPartition(f"topic-{number // 4}", number % 4) for number in range(12)]
 
@@ -71,7 +72,7 @@ class Fetcher:
 @pytest.mark.parametrize("seed", range(4))
 def test_the_leader_s_session_is_what_is_wanted(seed: int, with_ids: bool) -> None:
     chance, fetcher, client = random.Random(seed), Fetcher(), FetchSessionClient("follower")
-    session: FetchSession | None = None
+    session: Session | None = None
     for _ in range(600):
         for _ in range(chance.randrange(4)):
             fetcher.happens(chance, with_ids)
@@ -90,9 +91,7 @@ def test_the_leader_s_session_is_what_is_wanted(seed: int, with_ids: bool) -> No
             session = None if chance.random() < 0.5 else session
             continue
         session = _apply(session, request, with_ids)
-        assert {(cached.key, cached.wanted) for cached in session.partitions.values()} == {
-            (_key(tp, item, with_ids), item) for tp, item in wanted.items()
-        }
+        assert session == {_key(tp, item, with_ids): item for tp, item in wanted.items()}
         assert client.partitions == wanted
         if with_ids:
             assert client.names == {item.topic_id: tp.topic for tp, item in wanted.items()}
@@ -144,11 +143,11 @@ def _key(tp: TopicPartition, item: FetchPartitionData, with_ids: bool) -> Partit
     return PartitionKey(tp.topic, ZERO_UUID, tp.partition)
 
 
-def _apply(session: FetchSession | None, request: FetchRequest, with_ids: bool) -> FetchSession:
+def _apply(session: Session | None, request: FetchRequest, with_ids: bool) -> Session:
     """As the leader does."""
     if request.session_epoch == 0 or session is None:
         assert request.session_epoch == 0
-        session = FetchSession(5, True, {}, with_ids, 0)
+        session = {}
     asked = []
     for topic in request.topics:
         for each in topic.partitions:
@@ -162,5 +161,4 @@ def _apply(session: FetchSession | None, request: FetchRequest, with_ids: bool) 
         for topic in request.forgotten_topics_data
         for number in topic.partitions
     ]
-    session.apply(asked, forgotten)
-    return session
+    return {key: item for key, item in (session | dict(asked)).items() if key not in forgotten}
