@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import lru_cache
@@ -26,8 +25,6 @@ from odradek.network.protocol._replica_tags import Doubt, Guidance, Standing, ta
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState, LeaderAndIsrResponse
 from odradek.network.protocol.messages.stop_replica import StopReplicaResponse
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataResponse
-
-logger = logging.getLogger("controller.request_batch")
 
 
 @dataclass(frozen=True, slots=True)

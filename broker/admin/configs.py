@@ -165,12 +165,6 @@ class ConfigAdmin:
         """Whether there are subscriptions to client metrics: in ZooKeeper mode Kafka does not know them."""
         return self._has_kafka4() or self._config.get_bool("odradek.client.telemetry.enable")
 
-    def apply_plain(self, resource_type: int, name: str, operations: Sequence[Operation]) -> dict[str, str]:
-        """The overrides of a group or of a subscription to client metrics that result from incremental operations.
-        Kafka takes none of their configs for a list."""
-        _check_name(resource_type, name)
-        return _apply_plain(self.stored(resource_type, name), operations)
-
     def write_group(
         self, group: str, overrides: Mapping[str, str], *, validate_only: bool, version: int = ANY_VERSION
     ) -> None:

@@ -27,10 +27,9 @@ from odradek.broker.requests._produce.appending import finish_alone, is_ready
 from odradek.broker.requests._produce.holding import holds_for_partitions
 from odradek.broker.requests._produce.overtaking import note_refused_request
 from odradek.broker.requests._produce.responses import Results as Results
-from odradek.broker.requests._produce.responses import fail, respond_with
+from odradek.broker.requests._produce.responses import fail
 from odradek.broker.requests._produce.routes import Routes
 from odradek.broker.requests.old_producers import convert_and_append
-from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION, name_topics
 from odradek.broker.requests.registry import Call, api
 from odradek.log.records._budget import UNLIMITED, Budget
 from odradek.log.topic_partition import TopicPartition
@@ -94,24 +93,3 @@ def _parsed(call: Call[ProduceRequest]) -> wire.Parsed:
 def _budget(call: Call[ProduceRequest], loop_bytes: int) -> Budget:
     clock = call.broker.clock
     return Budget(clock.wall_ms(), clock.monotonic_ns, loop_bytes)
-
-
-def check_partitions(call: Call[ProduceRequest]) -> tuple[dict[TopicPartition, Any], Results, list[TopicPartition]]:
-    """The records to append, the partitions that fail before that, and those whose batch is transactional."""
-    if call.header.api_version >= TOPIC_IDS_VERSION:
-        name_topics(call.request, call.broker.metadata_cache.snapshot)
-    parsed, no_work = _parsed(call), Budget(call.broker.clock.wall_ms(), loop_bytes_left=0, bytes_left=0)
-    produce = admit(call.broker, Routes(call.broker), call.raw, parsed, no_work, call)
-    call.raw.conversion = None
-    return (
-        {route.tp: topic.sent[route.index] for topic in produce.topics for route in topic.batches},
-        {route.tp: result for route, result in produce.failures.items()},
-        [route.tp for route in produce.transactional],
-    )
-
-
-def respond(call: Call[ProduceRequest], failed: Results, results: Results) -> None:
-    """Answer with the results of the appends and of the partitions that failed before."""
-    for result in results.values():
-        call.raw.converted(result.conversion)
-    respond_with(call, {**failed, **results})

@@ -66,7 +66,8 @@ def handle(call: Call[TxnOffsetCommitRequest]) -> None:
             partition.committed_leader_epoch,
             partition.committed_metadata or "",
             now,
-        ).with_topic_id(snapshot.topic_id(name.topic))
+            topic_id=snapshot.topic_id(name.topic),
+        )
         for name, partition in accepted.items()
     }
 

@@ -65,7 +65,7 @@ def make_topic_admin(context: BrokerContext, scheduler: Scheduler | None = None)
     retries = (
         None if scheduler is None else _CreationRetries(partial(_is_name_freed_soon, context), scheduler, context.clock)
     )
-    return TopicAdmin(config, context.zk_admin, context.metadata_cache, purgatory, context.chance, retries=retries)
+    return TopicAdmin(config, context.zk_admin, context.metadata_cache, purgatory, retries=retries)
 
 
 def _is_name_freed_soon(context: BrokerContext, topic: str) -> bool:

@@ -35,11 +35,6 @@ GROUP_NOT_HONOURED: dict[str, Unkept] = {
 _DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
 
 
-def group_defaults(config: KafkaConfig) -> dict[str, int]:
-    """What applies to a group without overrides, in ms."""
-    return {name: group_default(key, config) for name, key in GROUP_KEYS.items()}
-
-
 def group_default(key: ConfigKey, config: KafkaConfig) -> Any:
     """The typed value of a group config that a group does not override."""
     return parse_value(key, key.default) if key.broker_key is None else config[key.broker_key]

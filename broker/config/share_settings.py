@@ -30,16 +30,7 @@ class ShareSettings(NamedTuple):
     allows_renewal: bool = True
     dead_letter_topic: str = ""
     copies_dead_letters: bool = False
-
-
-class _PacedSettings(ShareSettings):
-    """Programs may unpack `ShareSettings`, so that gets no further field."""
-
-    pace = Pace()
-
-
-def _pace_of(settings: ShareSettings) -> Pace:
-    return settings.pace if isinstance(settings, _PacedSettings) else Pace()
+    pace: Pace = Pace()
 
 
 class ShareGroupSettings:
@@ -57,7 +48,7 @@ class ShareGroupSettings:
     def update(self, group_id: str, overrides: Mapping[str, str]) -> None:
         """Replace the group's configs."""
         settings = self._resolve(group_id, overrides)
-        if settings == self._defaults and _pace_of(settings) == _pace_of(self._defaults):
+        if settings == self._defaults:
             self._by_group.pop(group_id, None)
         else:
             self._by_group[group_id] = settings
@@ -66,7 +57,7 @@ class ShareGroupSettings:
         values = {name: self._value(group_id, name, overrides.get(name)) for name in SHARE_GROUP_KEYS}
         others = (name for name in overrides if name in ALL_GROUP_KEYS and name.startswith("share.assign"))
         pace = {name: self._value(group_id, name, overrides[name]) for name in others}
-        settings = _PacedSettings(
+        return ShareSettings(
             session_timeout_ms=values["share.session.timeout.ms"],
             heartbeat_interval_ms=values["share.heartbeat.interval.ms"],
             lock_duration_ms=values["share.record.lock.duration.ms"],
@@ -77,9 +68,8 @@ class ShareGroupSettings:
             allows_renewal=values["share.renew.acknowledge.enable"],
             dead_letter_topic=values["errors.deadletterqueue.topic.name"],
             copies_dead_letters=values["errors.deadletterqueue.copy.record.enable"],
+            pace=Pace.of_broker(self._config, "share").overridden("share", pace),
         )
-        settings.pace = Pace.of_broker(self._config, "share").overridden("share", pace)
-        return settings
 
     def _value(self, group_id: str, name: str, text: str | None) -> Any:
         """An override that is outside this broker's bounds counts as the nearest bound."""

@@ -5,7 +5,6 @@ A request of the classic protocol goes to `consumer/classic_members` where its g
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, NamedTuple
@@ -62,8 +61,6 @@ from odradek.timer.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
 from odradek.timer.timer import Timer
-
-logger = logging.getLogger("broker.groups.coordinator")
 
 _METRICS = ("kafka.coordinator.group", "GroupMetadataManager")
 
@@ -230,15 +227,6 @@ class GroupCoordinator:
     def on_resignation(self, partition: int, leader_epoch: int | None) -> None:
         """This broker leads it no longer (None: the replica is deleted): forget its groups."""
         self._lanes.submit(partition, partial(self._unload, partition, leader_epoch))
-
-    def on_transaction_completed(
-        self, producer_id: int, partitions: Iterable[int], commit: bool, on_done: Callable[[], None] = lambda: None
-    ) -> None:
-        """Markers of a transaction were written to these partitions of `__consumer_offsets`.
-
-        `on_done` is called once its offsets have taken effect or were dropped.
-        """
-        self._on_markers(producer_id, dict.fromkeys(partitions, lambda _: False), commit, on_done)
 
     def _on_markers(
         self, producer_id: int, markers: Mapping[int, _IsLater], commit: bool, on_done: Callable[[], None]

@@ -6,7 +6,7 @@ A partition is loaded when this broker becomes its leader and dropped when it st
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
 from odradek.broker.coordinator.ownership import Ownership
@@ -88,12 +88,6 @@ class GroupMetadataManager:
         """The group, of whichever protocol."""
         with self._ownership.lock:
             return self._groups_beside(group_id).get(group_id)
-
-    def find_served(self, group_ids: Sequence[str]) -> Groups:
-        """Those of the groups, all of one partition, that exist and have no `status_error`."""
-        partition = self.partition_of(group_ids[0])
-        found = {group_id: self.served(partition, group_id) for group_id in group_ids}
-        return {group_id: group for group_id, group in found.items() if group is not None}
 
     def served(self, partition: int, group_id: str) -> Group | None:
         """The group, if the partition has it and it has no `status_error`. One look-up needs no lock."""

@@ -108,24 +108,10 @@ class Partition:
     def leader_id(self) -> int | None:
         return self.replica.state.leader_id
 
-    @leader_id.setter
-    def leader_id(self, leader: int | None) -> None:
-        """The replica takes the role that follows from this leader."""
-        if leader is None:
-            self.replica.take(events.Cleared())
-        elif leader == self.environment.broker_id:
-            self.replica.take(events.Leads(leader, self.leader_epoch, self.log.log_end_offset if self.log else 0))
-        else:
-            self.replica.take(events.Follows(leader, self.leader_epoch))
-
     @property
     def leader_epoch(self) -> int:
         """The epoch of the role that this replica has taken."""
         return self.replica.leader_epoch
-
-    @leader_epoch.setter
-    def leader_epoch(self, epoch: int) -> None:
-        self.replica.take(events.EpochAssigned(epoch))
 
     @property
     def is_reassigning(self) -> bool:
@@ -632,9 +618,6 @@ class Partition:
         for replica in self.remote_replicas.values():
             replica.log_end_offset_metadata = LogOffsetMetadata(replica.log_end_offset)
         self.tidy_marker()
-
-    def note_disk(self) -> None:
-        """A released name that does nothing: a replica keeps no copy of its log directory's state."""
 
     def tidy_marker(self) -> None:
         """See `Acknowledged.tidy` and `store_history`. A failure is reported for the log directory."""

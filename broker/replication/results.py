@@ -167,8 +167,6 @@ class LogReadResult:
         self.preferred_read_replica = preferred_read_replica
         self.basis: Any = None
         """The `Partition`, if the read found the reader at its end. The result then holds until that has a change."""
-        self.encoded: tuple[int, str | bytes, bytes] | None = None
-        """The broker does not use this released name."""
 
     @property
     def is_nothing(self) -> bool:

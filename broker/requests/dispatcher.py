@@ -46,17 +46,6 @@ class Dispatcher:
         self._actions = broker.action_queue.actions
         self._group_gate = GroupGate()
 
-    @property
-    def stall_gate(self) -> Callable[[Call[Any]], bool] | None:
-        """A released name for `BrokerContext.stall_gate`."""
-        return self._broker.stall_gate
-
-    @stall_gate.setter
-    def stall_gate(self, gate: Any) -> None:
-        """`gate` is None, a function, or an object whose `takes` is asked while its `disks` are blocking."""
-        is_plain = not hasattr(gate, "takes")
-        self._broker.stall_gate = gate if is_plain else lambda call: gate.disks.is_blocking and gate.takes(call)
-
     def serve(self, handlers: Mapping[int, ApiHandler]) -> None:
         """Serve and advertise this table from now on."""
         self._handlers = handlers

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import namedtuple
 from enum import Enum
 from typing import NamedTuple, Protocol
 
@@ -26,20 +25,8 @@ class DeadLetters(NamedTuple):
     last_offset: int
     delivery_count: int
     cause: Cause
-
-    @property
-    def topic_id(self) -> bytes | None:
-        """The id of the source topic, if known. The name may belong to another topic by the time of a retry."""
-        return None
-
-    def with_topic_id(self, topic_id: bytes | None) -> DeadLetters:
-        return tuple.__new__(_WithTopicId, (*self[:6], topic_id))
-
-
-class _WithTopicId(namedtuple("_WithTopicId", [*DeadLetters._fields, "topic_id"]), DeadLetters):  # type: ignore[misc]
-    """A subclass, because programs unpack a `DeadLetters` into six values."""
-
-    __slots__ = ()
+    topic_id: bytes | None
+    """The id of the source topic, if known. The name may belong to another topic by the time of a retry."""
 
 
 class DeadLetterQueue(Protocol):

@@ -48,11 +48,6 @@ def select(window: Window, stored: int, settings: ShareSettings, max_records: in
     return None if first < 0 else Selection(first, last, is_exact=True)
 
 
-def is_acquirable(run: Run, stored: int) -> bool:
-    """Whether a fetch may take the run now."""
-    return bool(acquirable((run,), stored))
-
-
 def acquirable(runs: Iterable[Run], stored: int) -> list[Run]:
     """A released record waits until its delivery count is stored, or a new leader could exceed the limit."""
     return [run for run in runs if run.state is _AVAILABLE and run.change <= stored]

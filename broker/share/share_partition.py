@@ -9,7 +9,6 @@ A read that hangs keeps it, so while a log directory is held, requests ask the s
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
@@ -41,8 +40,6 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer._traced_lock import TracedLock
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import ScheduledTask, Scheduler
-
-logger = logging.getLogger("broker.share.share_partition")
 
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 _RENEW, _ACCEPT = AcknowledgeType.RENEW, AcknowledgeType.ACCEPT
@@ -372,8 +369,7 @@ class SharePartition:
         for run in self._window.runs:
             if run.cause is not None and run.change <= self._sync.stored:
                 details = run.first, run.last, run.delivery_count, run.cause
-                of_run = DeadLetters(self.key.group_id, self.topic_partition, *details)
-                letters.append(of_run.with_topic_id(self.key.topic_id))
+                letters.append(DeadLetters(self.key.group_id, self.topic_partition, *details, self.key.topic_id))
                 run.cause = None
         return letters
 

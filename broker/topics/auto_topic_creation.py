@@ -39,15 +39,7 @@ class _Creation:
 class AutoTopicCreation:
     """Thread-safe. `create` may wait for ZooKeeper."""
 
-    def __init__(
-        self,
-        config: KafkaConfig,
-        admin: TopicAdmin,
-        clock: Clock,
-        is_controller: Callable[[], bool],
-        has_kafka4: Callable[[], bool] = lambda: False,
-    ) -> None:
-        """`has_kafka4` has no effect, and is accepted for earlier callers."""
+    def __init__(self, config: KafkaConfig, admin: TopicAdmin, clock: Clock, is_controller: Callable[[], bool]) -> None:
         self._config = config
         self._admin = admin
         self._is_controller = is_controller

@@ -24,7 +24,6 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsTopic, CreatePartitionsTopicResult
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfigs, CreatableTopicResult
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.timer.chance import Chance
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
@@ -130,14 +129,10 @@ class TopicAdmin:
         zk_admin: AdminZkClient,
         metadata_cache: MetadataCache,
         purgatory: Purgatory[DelayedOperation],
-        chance: Chance,
         *,
         retries: _CreationRetries | None = None,
     ) -> None:
-        """With `retries`, `create` waits for the deletion of an earlier topic of the same name.
-
-        `chance` has no effect, and is accepted for earlier callers: `zk_admin` places the replicas.
-        """
+        """With `retries`, `create` waits for the deletion of an earlier topic of the same name."""
         self._retries = retries
         self._config = config
         self._zk_admin = zk_admin

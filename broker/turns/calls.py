@@ -20,11 +20,6 @@ def has_quotas(broker: BrokerContext) -> bool:
     return quotas.produce.is_active or quotas.request.is_active
 
 
-def is_served(request: Request, broker: BrokerContext) -> bool:
-    """Whether the broker serves the request's version now. If not, the dispatcher has to refuse it."""
-    return request.header.api_version <= broker.served_versions[request.header.api_key][1]
-
-
 def share_time(requests: list[Request], began_ns: int) -> None:
     """Give each request an equal share of the time since `began_ns` as its own, which its request quota is charged."""
     if not requests:

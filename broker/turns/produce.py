@@ -27,7 +27,6 @@ from odradek.log.records._budget import Budget, TooCostlyError
 from odradek.log.records._expansion import QUICK_LIMIT
 from odradek.log.records._summary import IS_NATIVE
 from odradek.network.protocol.errors import ProtocolError
-from odradek.network.server.inline import InlineRule
 from odradek.network.server.request import Request
 
 _REQUEST_BYTES: Final = 2 << 20 if IS_NATIVE else 1 << 20
@@ -43,9 +42,9 @@ _REQUEST: Final = attrgetter("request")
 
 
 class ProduceGroups:
-    """`handle` is the group handler of Produce. `rule` is not used."""
+    """`handle` is the group handler of Produce."""
 
-    def __init__(self, broker: BrokerContext, rule: InlineRule | None = None) -> None:
+    def __init__(self, broker: BrokerContext) -> None:
         self._broker = broker
         self._routes: Routes | None = None
         """Lock-free: replaced as a whole."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 
 from odradek.controller.zk import paths
-from odradek.controller.zk._registrations import read_registrations, registration_write
+from odradek.controller.zk._registrations import registration_write
 from odradek.controller.zk.access import ZnodeAccess
 from odradek.controller.zk.ops import Code, Create, Delete, Exists, Multi, SetData
 from odradek.controller.zk.payloads import (
@@ -94,11 +94,6 @@ class BrokerZnodes(ZnodeAccess):
         self._registered_session = self.session.session_id
         logger.info("Registered broker %d with epoch %d", broker.id, epoch)
         return epoch
-
-    def last_broker_epoch(self, broker_id: int) -> int | None:
-        """The epoch of the broker's last registration; None unless it sent reports then."""
-        found = read_registrations(self, [broker_id]).get(broker_id)
-        return None if found is None else found.broker_epoch
 
     def update_broker(self, broker: BrokerInfo, json_version: int, timestamp_ms: int) -> None:
         """Rewrite an existing registration (changed listeners); the broker epoch stays."""

@@ -16,7 +16,7 @@ from odradek.log.records._python_bulk import NO_VALUE
 from odradek.log.records.batch import HEADER_SIZE, LOG_APPEND_TIME, NO_TIMESTAMP, RecordBatch, write_header
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT, Codec
 from odradek.log.records.old_formats import LegacyBatch, encode_message, encode_wrapper
-from odradek.log.records.record import BatchBuilder, Record, batch_attributes, record_bytes
+from odradek.log.records.record import BatchBuilder, batch_attributes, record_bytes
 
 
 class LastRecord(NamedTuple):
@@ -222,17 +222,6 @@ def _copy_batch(batch: RecordBatch, flags: bytearray, delete_horizon_ms: int | N
         )
     builder = _builder_like(batch, delete_horizon_ms)
     builder.append_encoded(copied[0], flags.count(1), *copied[1:])
-    return bytes(builder.build(last_offset=batch.last_offset))
-
-
-def rebuild_batch(batch: RecordBatch, kept: list[Record], delete_horizon_ms: int | None) -> bytes:
-    """The batch with only the `kept` records; first and last offset, producer fields and flags stay."""
-    builder = _builder_like(batch, delete_horizon_ms)
-    try:
-        for record in kept:
-            builder.append(record.timestamp, record.key, record.value, record.headers, record.offset)
-    except ValueError as error:
-        raise CorruptRecordError(f"the batch at offset {batch.base_offset} cannot be rewritten: {error}") from None
     return bytes(builder.build(last_offset=batch.last_offset))
 
 

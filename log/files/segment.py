@@ -31,7 +31,7 @@ from odradek.log.files.names import (
     TXN_INDEX_SUFFIX,
     offset_file,
 )
-from odradek.log.files.offset_index import OffsetIndex, OffsetPosition
+from odradek.log.files.offset_index import OffsetIndex
 from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.time_index import TimeIndex, TimestampOffset
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
@@ -407,11 +407,6 @@ class LogSegment:
                     incomplete = True
             available = min(available, max_size)
         return SegmentRead(position, self.records.for_response(position, available), incomplete)
-
-    def upper_bound_offset(self, start: OffsetPosition, size: int) -> int | None:
-        """An offset at or behind the end of `size` bytes from `start`, by the offset index; None if it has none."""
-        bound = self.offset_index.upper_bound(start, size)
-        return None if bound is None else bound.offset
 
     def read_next_offset(self) -> int:
         """The offset behind the last whole batch; the base offset if there is none."""

@@ -24,8 +24,6 @@ from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, DirectoryKind, i
 from odradek.log.files.open_file_bound import NO_DESCRIPTOR
 from odradek.log.partition._missing import NOTHING_MISSING, Cause, Missing, MissingRanges
 from odradek.log.partition._notes import LogNotes
-from odradek.log.partition._start.events import Assigned
-from odradek.log.partition._start.owner import take
 from odradek.log.partition._start.value import NEW, Start
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local_log import LocalLog
@@ -157,27 +155,15 @@ class LogBase:
         """The first offset that is served."""
         return self.start.offset
 
-    @log_start_offset.setter
-    def log_start_offset(self, offset: int) -> None:
-        take(self, Assigned(self.start._replace(offset=offset)))
-
     @property
     def recorded_start(self) -> int:
         """Records below this offset are never served again."""
         return self.start.recorded
 
-    @recorded_start.setter
-    def recorded_start(self, offset: int) -> None:
-        take(self, Assigned(self.start._replace(recorded=offset)))
-
     @property
     def deleted_below(self) -> int:
         """Retention or DeleteRecords has removed the records below this offset."""
         return self.start.deleted_below
-
-    @deleted_below.setter
-    def deleted_below(self, offset: int) -> None:
-        take(self, Assigned(self.start._replace(deleted_below=offset)))
 
     @property
     def local_log_start_offset(self) -> int:
@@ -265,10 +251,6 @@ class LogBase:
     def has_failed(self) -> bool:
         """Whether its log directory has failed. It goes offline a little later."""
         return self.offline or self.env.disks[self.parent_dir].admit(Use.FOLLOW) is REFUSE
-
-    @property
-    def is_stray(self) -> bool:
-        return self._kind is DirectoryKind.STRAY
 
     # ---- errors
 

@@ -19,15 +19,6 @@ class LogOffsetMetadata(NamedTuple):
         return 0 <= self.segment_base_offset < that.segment_base_offset
 
 
-class LogOffsetSnapshot(NamedTuple):
-    """A log's four offsets at one moment."""
-
-    log_start_offset: int
-    log_end_offset: LogOffsetMetadata
-    high_watermark: LogOffsetMetadata
-    last_stable_offset: LogOffsetMetadata
-
-
 class TimestampAndOffset(NamedTuple):
     """A record found by time: its timestamp in ms (-1: not a record), offset, and leader epoch (None: unknown)."""
 

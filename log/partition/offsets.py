@@ -17,7 +17,7 @@ from odradek.log.partition._start import events
 from odradek.log.partition._start.machine import Effect
 from odradek.log.partition._start.owner import take
 from odradek.log.partition.durability import LogDurability
-from odradek.log.partition.offset_metadata import LogOffsetMetadata, LogOffsetSnapshot
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 
 logger = logging.getLogger("log.partition_log")
 
@@ -136,12 +136,6 @@ class LogOffsets(LogDurability):
 
     def _metadata_of(self, offset: int) -> LogOffsetMetadata:
         return self.reading(lambda: self.local.offset_metadata(offset))
-
-    def fetch_offset_snapshot(self) -> LogOffsetSnapshot:
-        """Log start, log end, high watermark and last stable offset, each with its place."""
-        return LogOffsetSnapshot(
-            self.log_start_offset, self.local.end, self.high_watermark_metadata, self.last_stable_offset_metadata
-        )
 
     # ---- log start offset
 

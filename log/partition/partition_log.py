@@ -39,7 +39,6 @@ from odradek.log.producers.producer_state import (
 
 if TYPE_CHECKING:
     from odradek.log.files.segment import LogSegment
-    from odradek.log.records.batch import Buffer
 
 logger = logging.getLogger("log.partition_log")
 
@@ -84,21 +83,6 @@ class PartitionLog(LogOffsets, LogDurability):
             super().update_config(config)
 
     # ---- appending
-
-    def write_to_active(self, data: Buffer, first: int, last: int, max_timestamp: int, offset_of_max: int) -> bool:
-        """Under the lock: write checked batches from offset `first` to `last`; `after_append` must follow.
-
-        Returns False, having changed nothing, if the active segment is empty or has to be rolled for them.
-        """
-        local = self.local
-        active = local.segments.active
-        try:
-            if not active.records.size or active.should_roll(max_timestamp, last, len(data), self.env.clock.wall_ms()):
-                return False
-            local.append(first, last, max_timestamp, offset_of_max, data)
-        except OSError as error:
-            raise self.access_error(f"appending to {self.topic_partition}", error) from error
-        return True
 
     def after_append(
         self, last_offset: int, updates: dict[int, ProducerAppendInfo] | None, completed: Sequence[CompletedTxn]

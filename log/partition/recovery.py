@@ -16,7 +16,7 @@ from odradek.log.files._read_errors import UnreadableError
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
-from odradek.log.partition._cuts import IntactPart, cut_segment
+from odradek.log.partition._cuts import IntactPart
 from odradek.log.partition._inspection import stored_epoch
 from odradek.log.partition._producer_replay import decisive_batches
 from odradek.log.partition._producer_replay import load_producers as load_producers
@@ -29,34 +29,11 @@ from odradek.log.records.batch import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    pass
 
 logger = logging.getLogger("log.management.recovery")
 
 _READ_BYTES = 1 << 20
-
-
-def recover_segment(
-    segment: LogSegment,
-    producers: ProducerStateManager | None,
-    epochs: LeaderEpochCache | None,
-    *,
-    is_in_tail: bool,
-    before_cut: Callable[[LogSegment], None] | None = None,
-) -> int:
-    """Check every batch, cut the log behind the last good one, and rebuild the three indexes. Returns the bytes cut.
-
-    `producers` must stand at the segment's base offset and ends at its end. A batch is good if it is whole, its
-    checksum is right and its offsets follow the one before. (Kafka empties the whole segment if offsets do not
-    increase; here what stands before the fault is kept.) Raises `SegmentOffsetOverflowError`, `OSError`.
-
-    `is_in_tail`: all later segments will be recovered too. Only then are `epochs` corrected, which drops later ones.
-    `before_cut` is called while the invalid bytes are still in the segment.
-    """
-    size = segment.size
-    intact = _scan_segment(segment, producers, epochs, is_in_tail=is_in_tail)
-    cut_segment(segment, intact, is_in_tail=is_in_tail, before_cut=before_cut)
-    return size - intact.size
 
 
 def _scan_segment(

@@ -48,7 +48,7 @@ def recall_earlier_batches(entry: ProducerStateEntry, segments: LogSegments) -> 
             is_previous = increment_sequence(batch.last_sequence, 1) == entry.first_sequence
             if batch.producer_epoch != entry.producer_epoch or not is_previous:
                 return
-            entry.batches.appendleft(
+            entry.add_earlier(
                 BatchMetadata(batch.last_sequence, batch.last_offset, batch.last_offset_delta, batch.max_timestamp)
             )
     except (CorruptRecordError, OSError) as error:

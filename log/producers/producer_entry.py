@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass
 from operator import attrgetter
 from struct import Struct
@@ -76,27 +75,6 @@ class CompletedTxn(NamedTuple):
     is_aborted: bool
 
 
-class _Batches(deque[BatchMetadata]):
-    """A copy of an entry's batches that hands its changes to `store`."""
-
-    store: Callable[[Iterable[BatchMetadata]], None]
-
-    def append(self, batch: BatchMetadata) -> None:
-        self.extend([batch])
-
-    def appendleft(self, batch: BatchMetadata) -> None:
-        super().appendleft(batch)
-        self.store(self)
-
-    def extend(self, batches: Iterable[BatchMetadata]) -> None:
-        super().extend(batches)
-        self.store(self)
-
-    def clear(self) -> None:
-        super().clear()
-        self.store(self)
-
-
 class ProducerStateEntry:
     """The state of one producer id. `batches` holds the last data batches of the current epoch, oldest first.
 
@@ -151,20 +129,12 @@ class ProducerStateEntry:
         return f"ProducerStateEntry{_COMPARED(self)}"
 
     @property
-    def batches(self) -> deque[BatchMetadata]:
-        found = _Batches(map(BatchMetadata._make, _BATCH.iter_unpack(self.packed)), NUM_BATCHES_TO_RETAIN)
-        found.store = self._store
-        return found
+    def batches(self) -> tuple[BatchMetadata, ...]:
+        return tuple(map(BatchMetadata._make, _BATCH.iter_unpack(self.packed)))
 
-    @batches.setter
-    def batches(self, batches: Iterable[BatchMetadata]) -> None:
-        self._store(batches)
-
-    def _store(self, batches: Iterable[BatchMetadata]) -> None:
-        self.packed, self.last_sequence = b"", NO_SEQUENCE
-        for batch in batches:
-            self.add(*batch)
-        self.encode()
+    def add_earlier(self, batch: BatchMetadata) -> None:
+        """Remember a batch that precedes the known ones, of which there are fewer than five."""
+        self.packed = _BATCH.pack(*batch) + self.packed
 
     def _last(self) -> tuple[int, ...]:
         return _BATCH.unpack_from(self.packed, -_BATCH.size) if self.packed else _NO_BATCH

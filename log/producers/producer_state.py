@@ -205,9 +205,6 @@ class ProducerStateManager:
 
     # ---- appending
 
-    def check_first_batch(self, batch: RecordBatch) -> None:
-        """A released name that refuses nothing: as in Kafka, an unknown producer may begin with any sequence."""
-
     def continued_entry(
         self, producer_id: int, epoch: int, sequence: int, is_transactional: bool = False
     ) -> ProducerStateEntry | None:

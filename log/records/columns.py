@@ -112,8 +112,6 @@ def count_up(columns: Columns, first: int) -> bool:
 # all records at once. A lane that would be negative borrows from the next, but two sums of lanes are equal only if all
 # lanes are, as long as none differs by 2**32.
 
-_SEVEN_BITS = bytes(number & 0x7F for number in range(256))
-
 
 def lanes(numbers: Collection[int]) -> int:
     """Lanes of numbers below 2**32."""
@@ -123,13 +121,3 @@ def lanes(numbers: Collection[int]) -> int:
 def same_in_lanes(number: int, count: int) -> int:
     """`count` times the same number."""
     return int.from_bytes(b"\1\0\0\0" * count, "little") * number
-
-
-def in_lanes(columns: Columns) -> int:
-    """Lanes of the varints of up to four bytes in `columns`; zig-zag, so twice the number where it is not negative."""
-    total = 0
-    for place, column in enumerate(columns):
-        spread = bytearray(4 * len(column))
-        spread[::4] = column.translate(_SEVEN_BITS)
-        total += int.from_bytes(spread, "little") << 7 * place
-    return total

@@ -82,7 +82,7 @@ class RequestReader(Admission):
         self._short = 4 + min(_SCRATCH_BYTES, max_request_bytes) if memory_pool is None else 0
         writer.successors = Successors(writer.baton, self._short - 4)
         self._hungry: OrderedDict[ServerConnection, None] = OrderedDict()  # refused by the memory pool
-        self._turn = Turn(inline.groups, table, self.dispatch, writer.baton)
+        self._turn = Turn(inline.groups, self.dispatch, writer.baton)
         self._baton = writer.baton
         self._groups = self._turn.groups
         self._joined: ServerConnection | None = None  # its request has joined a group last

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Final
 from odradek.network.server._baton import Baton, Replaced
 
 if TYPE_CHECKING:
-    from odradek.network.server.connection_table import ConnectionTable
     from odradek.network.server.inline import GroupHandler
     from odradek.network.server.request import Request
 
@@ -29,19 +28,12 @@ MAX_GROUPED_BYTES: Final = 64 << 10
 class Turn:
     """Used from the processor's thread only. `dispatch` takes a request that its group's handler has declined."""
 
-    def __init__(
-        self,
-        handlers: Mapping[int, GroupHandler],
-        table: ConnectionTable,
-        dispatch: Callable[[Request], None],
-        baton: Baton | None = None,
-    ) -> None:
-        """`table` has no effect, and is accepted for earlier callers."""
+    def __init__(self, handlers: Mapping[int, GroupHandler], dispatch: Callable[[Request], None], baton: Baton) -> None:
         self.groups: dict[int, list[Request]] = {key: [] for key in handlers}
         """By API key. Each list stays the same object, so that connections can refer to it."""
         self._handlers = [(self.groups[key], handler) for key, handler in handlers.items()]
         self._dispatch = dispatch
-        self._baton = baton or Baton()
+        self._baton = baton
         self._declined: deque[Request] = deque()
 
     def run(self) -> None:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import NamedTuple, cast
 
-from odradek.client._fetcher import BY_NAME_VERSION, FetchSettings, request_for
+from odradek.client._fetcher import BY_NAME_VERSION, FetchSettings
 from odradek.client.errors import CommandError
 from odradek.log.errors import LogError
 from odradek.log.records.batch import Buffer, RecordBatch
@@ -14,7 +14,7 @@ from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import Record, iter_records
 from odradek.log.records.visibility import with_visibility
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.messages.fetch import FetchRequest, PartitionData
+from odradek.network.protocol.messages.fetch import PartitionData
 
 MAX_FETCH_VERSION = BY_NAME_VERSION
 MAX_WAIT_MS = FetchSettings().wait_ms
@@ -38,11 +38,6 @@ class Fetched(NamedTuple):
             for record in iter_records(batch):
                 if self.first <= record.offset < self.end:
                     yield record
-
-
-def fetch_request(positions: Mapping[TopicPartition, int], isolation_level: int, wait_ms: int) -> FetchRequest:
-    """The partitions keep their order, which decides whose records fit into the response."""
-    return request_for(positions, FetchSettings(isolation_level, wait_ms), {})
 
 
 def fetched(partition: TopicPartition, data: PartitionData, first: int, stop: int | None) -> Fetched:

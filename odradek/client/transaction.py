@@ -6,7 +6,6 @@ that was being committed, and refuses the predecessors from then on.
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -23,8 +22,6 @@ from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
 )
 from odradek.timer.clock import Clock, pause
-
-logger = logging.getLogger("spark_jobs.transaction")
 
 Partition = tuple[str, int]
 

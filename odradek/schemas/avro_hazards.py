@@ -28,13 +28,8 @@ def has_items_without_bytes(schema: Any, named: Named) -> bool:
     )
 
 
-def expanded_size(schema: Any, named: Named) -> int:
-    """The number of types in a schema that is not `endless`, counting a named type at every use."""
-    return _size(schema, named, {})
-
-
 def largest_without_bytes(schema: Any, named: Named) -> int:
-    """The largest `expanded_size` among the types whose values are written as nothing."""
+    """The size of the largest type whose values are written as nothing: its types, a named one at every use."""
     free: dict[str, bool] = {}
     sizes: dict[str, int] = {}
     return max((_size(each, named, sizes) for each in _all(schema, named) if _is_free(each, named, free)), default=0)

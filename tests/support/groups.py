@@ -219,7 +219,7 @@ class Coordinator:
         answer: Answer[Results] = Answer()
         values = {"commit_timestamp": self.clock.wall_ms(), **values}
         named = {partition(name): OffsetAndMetadata(offset, **values) for name, offset in offsets.items()}  # type: ignore[arg-type]
-        named = {name: value.with_topic_id(topic_id) for name, value in named.items()}
+        named = {name: value._replace(topic_id=topic_id) for name, value in named.items()}
         committer = committer or Committer("g")
         if producer is None:
             self.offsets.commit_group([(committer, named, answer)])

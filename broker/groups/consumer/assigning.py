@@ -76,12 +76,6 @@ def refresh_epoch(
         logger.info("group %s: epoch increased to %d", group.group_id, group.epoch)
 
 
-def assign(update: Update, assignors: Mapping[str, Assignor]) -> None:
-    """Make the target assignment of the group's epoch if there is none yet; `assignors` has the default one first."""
-    if update.group.epoch > update.group.target_epoch:
-        _prepare(assignors, update.group).run(update)
-
-
 def _prepare(assignors: Mapping[str, Assignor], group: ConsumerGroup) -> Job[ConsumerGroup]:
     name = group.preferred_assignor(next(iter(assignors)))
     # A name that a coordinator with other settings has accepted may not be known here.

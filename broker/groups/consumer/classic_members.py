@@ -14,7 +14,6 @@ A member that was told so must join within its rebalance timeout, and sync as so
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable
 
 from odradek.broker.groups.classic.group import CONSUMER_PROTOCOL_TYPE
@@ -37,8 +36,6 @@ from odradek.broker.groups.consumer.membership import _require_sender
 from odradek.broker.groups.consumer.model import ClassicProtocols, MemberState, Subscription
 from odradek.broker.groups.consumer.update import Update
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
-
-logger = logging.getLogger("broker.groups.consumer.classic_members")
 
 
 class ClassicMembers:

@@ -88,12 +88,6 @@ def is_enabled(config: KafkaConfig) -> bool:
     return "consumer" in config["group.coordinator.rebalance.protocols"]
 
 
-def max_version(config: KafkaConfig) -> int:
-    """The highest version of the APIs of the protocol. It is offered even while they are refused, because a client
-    that finds no version that it speaks waits in silence."""
-    return 1
-
-
 def _within(config: KafkaConfig, name: str) -> int:
     value = config.get_int(f"group.consumer.{name}")
     low, high = config.get_int(f"group.consumer.min.{name}"), config.get_int(f"group.consumer.max.{name}")

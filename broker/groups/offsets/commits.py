@@ -187,10 +187,6 @@ class OffsetCommits:
 
     # --- the end of a transaction ---
 
-    def complete_transaction(self, producer_id: int, partitions: set[int], commit: bool) -> None:
-        """`on_marker` for a caller that knows that the producer has not begun another transaction."""
-        self.on_marker(producer_id, partitions, commit, lambda _: False)
-
     def on_marker(self, producer_id: int, partitions: set[int], commit: bool, is_later: _IsLater) -> None:
         """Markers of the producer were written to these partitions: its offsets there take effect or are dropped.
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import namedtuple
 from collections.abc import Callable, Container, Iterable, Mapping
 from itertools import chain
 from typing import NamedTuple
@@ -21,22 +20,8 @@ class OffsetAndMetadata(NamedTuple):
     metadata: str = ""
     commit_timestamp: int = -1
     expire_timestamp: int | None = None
-
-    @property
-    def topic_id(self) -> bytes:
-        """The id that the topic had at the commit; zero if it is unknown."""
-        return ZERO_UUID
-
-    def with_topic_id(self, topic_id: bytes) -> OffsetAndMetadata:
-        if topic_id == ZERO_UUID:
-            return _new(OffsetAndMetadata, self[:5])
-        return _new(OffsetWithTopicId, (*self[:5], topic_id))
-
-
-class OffsetWithTopicId(namedtuple("OffsetWithTopicId", [*OffsetAndMetadata._fields, "topic_id"]), OffsetAndMetadata):  # type: ignore[misc]
-    """A subclass, because programs unpack an `OffsetAndMetadata` into five values."""
-
-    __slots__ = ()
+    topic_id: bytes = ZERO_UUID
+    """The id that the topic had at the commit; zero if it is unknown."""
 
 
 class CommittedOffset(NamedTuple):
@@ -102,20 +87,12 @@ class GroupOffsets:
             self._take_series()
         return self._committed
 
-    @committed.setter
-    def committed(self, commits: dict[TopicPartition, CommittedOffset]) -> None:
-        self._committed, self._series, self._noted = commits, None, 0
-
     @property
     def pending(self) -> dict[TopicPartition, OffsetAndMetadata]:
         if self._awaited is not None:
             self._pending.update(self._awaited.items())
             self._awaited = None
         return self._pending
-
-    @pending.setter
-    def pending(self, offsets: dict[TopicPartition, OffsetAndMetadata]) -> None:
-        self._pending, self._awaited = offsets, None
 
     @property
     def is_empty(self) -> bool:
@@ -142,7 +119,8 @@ class GroupOffsets:
             for partition, (batch_offset, value) in commits.items():
                 topic_id = id_for(partition, value.topic_id)
                 if topic_id is not value.topic_id:  # equal ids share one object afterwards
-                    commits[partition] = _new(CommittedOffset, (batch_offset, value.with_topic_id(topic_id)))
+                    bound = _new(OffsetAndMetadata, (*value[:5], topic_id))
+                    commits[partition] = _new(CommittedOffset, (batch_offset, bound))
 
     # --- plain commits ---
 

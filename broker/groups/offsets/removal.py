@@ -93,10 +93,6 @@ class OffsetRemoval:
         """An administrator's request; called under the group's lock."""
         self._meters.offset_deletions.mark(self._remove_offsets([group], lambda _: partitions))
 
-    def remove_partitions(self, partitions: Collection[TopicPartition]) -> None:
-        """`remove_deleted` for every group."""
-        self.remove_deleted(frozenset(partitions), self._owned.groups_with_offsets())
-
     def remove_deleted(self, among: frozenset[TopicPartition], groups: Iterable[GroupBase]) -> None:
         """The partitions `among` were deleted: their offsets go from these groups.
 

@@ -10,7 +10,7 @@ from struct import Struct
 from typing import Any, Final
 
 from odradek.broker.coordinator.coordinator_log import _plain_batch
-from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata, OffsetWithTopicId
+from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records.offset_batches import offsets_batch
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.topic_partition import TopicPartition
@@ -69,7 +69,7 @@ class CommitSeries:
 
     def values(self, numbers: Iterable[int], now_ms: int) -> dict[TopicPartition, OffsetAndMetadata]:
         fields = zip(numbers, self._epochs, self.metadata, repeat(now_ms), repeat(None), self._ids, strict=False)
-        return dict(zip(self.successes, map(_new, repeat(OffsetWithTopicId), fields), strict=True))
+        return dict(zip(self.successes, map(_new, repeat(OffsetAndMetadata), fields), strict=True))
 
     def batch(self, group_id: str, commit: SeriesOffsets, version: int, now_ms: int, codec: int) -> bytes:
         """What `offsets_batch` returns."""

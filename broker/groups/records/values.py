@@ -96,7 +96,7 @@ def decode_offset_value(value: bytes) -> OffsetAndMetadata:
         end = 14 + length
         if 0 < length < 128 and value[end + 8 : -16] == _TOPIC_ID_TAG:
             (timestamp,) = _INT64.unpack_from(value, end)
-            return OffsetAndMetadata(offset, epoch, _text(value[15:end]), timestamp).with_topic_id(bytes(value[-16:]))
+            return OffsetAndMetadata(offset, epoch, _text(value[15:end]), timestamp, None, bytes(value[-16:]))
     decoded = OffsetCommitValue.decode_versioned(value)
     expire = decoded.expire_timestamp
     return OffsetAndMetadata(
@@ -105,7 +105,8 @@ def decode_offset_value(value: bytes) -> OffsetAndMetadata:
         decoded.metadata,
         decoded.commit_timestamp,
         None if expire == -1 else expire,
-    ).with_topic_id(bytes(decoded.topic_id))
+        bytes(decoded.topic_id),
+    )
 
 
 def _text(metadata: bytes) -> str:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import logging
 from functools import partial
 
-from odradek.broker.config.share_settings import _pace_of
 from odradek.broker.groups._assigner import Assigner
 from odradek.broker.groups.consumer.metadata import TopicsView
 from odradek.broker.groups.consumer.requests import HeartbeatCallback, HeartbeatResult
@@ -63,7 +62,7 @@ class ShareGroupCoordinator:
         self._assigner: Assigner[ShareGroup] = Assigner(
             scheduler,
             clock.monotonic_ms,
-            lambda group_id: _pace_of(services.settings_of(group_id)),
+            lambda group_id: services.settings_of(group_id).pace,
             lambda group: _prepare(group, topics(), clock.wall_ms()),
             ShareUpdate,
             self._write,
@@ -86,12 +85,6 @@ class ShareGroupCoordinator:
             group.die()
             for member_id in group.members:
                 self._timers.end(group, member_id)
-
-    def on_topics_deleted(self) -> None:
-        """`check_topics` for every group."""
-        self._scheduler.schedule_once(
-            "delete-share-state-of-deleted-topics", lambda: self.check_topics(self._directory.all())
-        )
 
     def check_topics(self, groups: list[ShareGroup]) -> None:
         """Delete the state that these groups have for deleted topics, in the background."""

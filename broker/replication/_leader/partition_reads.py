@@ -37,7 +37,6 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
-UNDEFINED_EPOCH_OFFSET = EpochEndOffset(-1, -1)
 _NONE, _TXN_COMMITTED = ErrorCode.NONE, FetchIsolation.TXN_COMMITTED
 
 # Fractions of the logs' descriptors that unsent responses may hold. Appends need the rest. A file counts once its

@@ -6,7 +6,6 @@ replica's id and no records.
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -18,7 +17,6 @@ if TYPE_CHECKING:
     from odradek.broker.cluster.metadata_cache import MetadataCache
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("broker.fetching.replica_selector")
 
 RACK_AWARE_CLASS = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 

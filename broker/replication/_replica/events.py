@@ -151,14 +151,8 @@ class DrainEnded(NamedTuple):
     """The broker stops instead, so it may never hear of its successor."""
 
 
-class EpochAssigned(NamedTuple):
-    """A program has assigned `Partition.leader_epoch`. The broker itself never does."""
-
-    leader_epoch: int
-
-
 Event = (
     Started | Told | Leads | Follows | LeaderGone | Cleared | IsrChanged | IsrCommitted | LostRecords | DamageFound
-    | Disputes | HistoryFound | Fetched | StoreCompared | StoreAdopted | EpochNeeded | AppendsFenced | EpochAssigned
+    | Disputes | HistoryFound | Fetched | StoreCompared | StoreAdopted | EpochNeeded | AppendsFenced
     | DrainBegun | Chosen | DrainEnded
 )  # fmt: skip

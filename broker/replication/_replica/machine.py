@@ -152,7 +152,6 @@ def _row(role: Role, own: dict[type, Callable[[ReplicaState, Any], ReplicaState]
         events.LostRecords: (role, _lose),
         events.DrainEnded: (role, _end_drain),
         events.AppendsFenced: (role, lambda state, event: state._replace(fence=event.fence)),
-        events.EpochAssigned: (role, lambda state, event: state._replace(leader_epoch=event.leader_epoch)),
         **{event: (role, effect) for event, effect in own.items()},
     }
 

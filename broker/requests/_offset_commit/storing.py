@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.offsets.commits import Commit, Results
-from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata, OffsetWithTopicId
+from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.offsets.zookeeper import commit_to_zookeeper
 from odradek.broker.groups.records._commit_series import SeriesOffsets
 from odradek.broker.requests._failures import fail_request
@@ -82,7 +82,7 @@ class Commits:
                     refused[TopicPartition(name, index)] = errors[index]
                 else:
                     offsets[_partition(name, index)] = _new(
-                        OffsetWithTopicId,
+                        OffsetAndMetadata,
                         (offset, epoch, text, now if timestamp == -1 else timestamp, expiry, topic_id),
                     )
         reply = None if refused or unknown else encoded, refused, unknown

@@ -55,7 +55,6 @@ BAD_VERSION: Final = -103
 NO_CHILDREN_FOR_EPHEMERALS: Final = -108
 NODE_EXISTS: Final = -110
 NOT_EMPTY: Final = -111
-SESSION_EXPIRED: Final = -112
 INVALID_ACL: Final = -114
 AUTH_FAILED: Final = -115
 NO_WATCHER: Final = -121
@@ -84,7 +83,6 @@ WATCHES_RECURSIVE: Final = 5
 
 EPHEMERAL_FLAGS: Final = frozenset({1, 3})
 SEQUENTIAL_FLAGS: Final = frozenset({2, 3, 6})
-CONTAINER_FLAG: Final = 4
 TTL_FLAGS: Final = frozenset({5, 6})
 MAX_FLAG: Final = 6
 

@@ -86,12 +86,6 @@ class CopiesAnswered(NamedTuple):
         return min(self.stored_from, self.high_watermark, *self.others_from)
 
 
-class Assigned(NamedTuple):
-    """A program has set a released attribute of the log. No broker does so."""
-
-    start: Start
-
-
 # ---- a leader
 
 
@@ -154,7 +148,7 @@ class LeaderAnswered(NamedTuple):
 
 
 Event = (
-    Loaded | Inherited | Moved | Deleted | Passed | Found | Cutting | Placed | CopiesAnswered | Assigned
+    Loaded | Inherited | Moved | Deleted | Passed | Found | Cutting | Placed | CopiesAnswered
     | Elected | FollowersFetched | DeletionChecked
     | Following | StartedOver | LeaderAsked | LeaderPassed | LeaderAnswered
 )  # fmt: skip

@@ -196,7 +196,6 @@ RULES: dict[type[events.Event], Callable[[Start, Any], Step]] = {
     events.Cutting: _cut,
     events.Placed: _place,
     events.CopiesAnswered: _hear_copies,
-    events.Assigned: lambda _, assigned: Step(assigned.start),
     events.Elected: _elect,
     events.FollowersFetched: _hear_followers,
     events.DeletionChecked: _check_deletion,

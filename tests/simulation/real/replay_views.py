@@ -136,7 +136,7 @@ def _compare_offsets(
                 continue
             memory, replay = (each[partition].value if partition in each else None for each in (held, stored))
             if memory and replay and (not stores_ids or memory.topic_id == _DELETED):
-                memory = memory.with_topic_id(replay.topic_id)
+                memory = memory._replace(topic_id=replay.topic_id)
             yield Entry(kind, f"of group {name} for {partition}", memory, replay)
 
 

@@ -248,7 +248,8 @@ def a_log_start_that_is_not_recorded_deletes(patch: Patch) -> None:
     take_over = task.take_over
 
     def believing(writer, reader):
-        writer.leadership.log.recorded_start = writer.leadership.log.log_start_offset
+        log = writer.leadership.log
+        log.start = log.start._replace(recorded=log.log_start_offset)
         return take_over(writer, reader)
 
     patch.setattr(task, "take_over", believing)

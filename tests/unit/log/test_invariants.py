@@ -22,7 +22,7 @@ def log(tmp_path: Path) -> PartitionLog:
 
 def test_a_high_watermark_below_the_log_start_is_noticed(log: PartitionLog) -> None:
     log.maybe_increment_high_watermark(LogOffsetMetadata(3))
-    log.log_start_offset = 2
+    log.start = log.start._replace(offset=2)
     with pytest.raises(AssertionError, match="inconsistent log offsets"):
         log._set_high_watermark(LogOffsetMetadata(1))
 
@@ -40,7 +40,7 @@ def test_an_append_to_a_log_whose_offsets_are_out_of_order_is_noticed(log: Parti
 
 def test_a_transaction_that_is_open_below_the_log_start_is_noticed(log: PartitionLog) -> None:
     log.maybe_increment_high_watermark(LogOffsetMetadata(3))
-    log.log_start_offset = 2
+    log.start = log.start._replace(offset=2)
     log._first_unstable = LogOffsetMetadata(1)
     with pytest.raises(AssertionError, match="a transaction is open"):
         log.after_append(log.log_end_offset - 1, None, [])

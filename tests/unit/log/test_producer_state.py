@@ -267,7 +267,8 @@ def test_stray_snapshots(producers: Producers, tmp_path: Path) -> None:
 def test_known_snapshot_bytes() -> None:
     assert encode_snapshot([]).hex() == "000148674bc700000000"
     entry = ProducerStateEntry(1, 0, -1, 1_700_000_000_000)
-    entry.batches.append(BatchMetadata(4, 104, 2, 1_700_000_000_000))
+    entry.add(4, 104, 2, 1_700_000_000_000)
+    entry.encode()
     expected = (
         "000186da9cb40000000100000000000000010000000000040000"
         "000000000068000000020000018bcfe56800ffffffffffffffffffffffff"

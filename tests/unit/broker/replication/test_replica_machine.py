@@ -53,7 +53,7 @@ EVENTS = [
         e.Disputes(3, 8),
         e.Fetched(),
     ),
-    *(e.StoreAdopted(20), e.EpochNeeded(99), e.AppendsFenced(3), e.EpochAssigned(7)),
+    *(e.StoreAdopted(20), e.EpochNeeded(99), e.AppendsFenced(3)),
 ]
 ROLES = {e.Leads: Role.LEADER, e.Follows: Role.FOLLOWER, e.LeaderGone: Role.CANDIDATE, e.Cleared: Role.NONE}
 ROLE = "role leader_id leader_epoch drain"
@@ -75,7 +75,6 @@ MAY_CHANGE = {
     e.StoreAdopted: "led_from",
     e.EpochNeeded: "wanted_epoch",
     e.AppendsFenced: "fence",
-    e.EpochAssigned: "leader_epoch",
     e.DrainBegun: "drain",
     e.Chosen: "drain",
     e.DrainEnded: "drain",

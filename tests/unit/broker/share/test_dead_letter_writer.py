@@ -81,8 +81,8 @@ class Writer:
         self.broker.partition.append_as_follower(builder.build())
 
     def send(self, first, last, partition=TP, topic_id=None):
-        letters = DeadLetters("g", partition, first, last, 3, Cause.REJECTED)
-        self.writer.send(letters.with_topic_id(topic_id), self.outcomes.append)
+        letters = DeadLetters("g", partition, first, last, 3, Cause.REJECTED, topic_id)
+        self.writer.send(letters, self.outcomes.append)
 
     def wait(self, ms=0):
         self.senders.run()

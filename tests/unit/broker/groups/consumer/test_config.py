@@ -6,7 +6,7 @@ import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
-from odradek.broker.groups.consumer.config import ConsumerGroupConfig, MigrationPolicy, max_version
+from odradek.broker.groups.consumer.config import ConsumerGroupConfig, MigrationPolicy
 
 
 def config(**settings: str) -> KafkaConfig:
@@ -20,7 +20,6 @@ def test_off_by_default() -> None:
     assert (found.session_timeout_ms, found.heartbeat_interval_ms) == (45_000, 5_000)
     assert list(found.assignors) == ["uniform", "range"]
     assert found.migration_policy is MigrationPolicy.DISABLED
-    assert max_version(config()) == 1
 
 
 def test_on() -> None:
@@ -33,7 +32,6 @@ def test_on() -> None:
     assert found.is_enabled
     assert list(found.assignors) == ["range"]
     assert found.migration_policy is MigrationPolicy.BIDIRECTIONAL
-    assert max_version(settings) == 1
 
 
 @pytest.mark.parametrize(

@@ -126,7 +126,7 @@ def test_without_the_registry_only_another_id_in_the_metadata_hides_an_offset():
 
 def test_a_commit_that_the_deletion_overtook_is_removed():
     store = Store(has_kafka4=False)
-    offsets = {partition("t-0"): OffsetAndMetadata(500).with_topic_id(store.topics.topic_ids["t"])}
+    offsets = {partition("t-0"): OffsetAndMetadata(500, topic_id=store.topics.topic_ids["t"])}
     store.delete_topic()
     store.running.offsets.commit_group([(Committer("g"), offsets, lambda _: None)])
     store.running.core.removal.remove_if_deleted("g", offsets)
@@ -160,7 +160,7 @@ def test_an_offset_is_kept_if_the_metadata_lacks_a_lower_partition(producer_id):
 def test_a_commit_is_kept_if_the_metadata_has_lost_only_the_id():
     """A controller with an `inter.broker.protocol.version` below 2.8 sends no ids."""
     store = Store(has_kafka4=False)
-    offsets = {partition("t-0"): OffsetAndMetadata(500).with_topic_id(store.topics.topic_ids.pop("t"))}
+    offsets = {partition("t-0"): OffsetAndMetadata(500, topic_id=store.topics.topic_ids.pop("t"))}
     store.running.offsets.commit_group([(Committer("g"), offsets, lambda _: None)])
     store.running.core.removal.remove_if_deleted("g", offsets)
     assert store.offset() == 500

@@ -79,7 +79,7 @@ def test_find_coordinator_names_the_leader_of_the_keys_partition():
 @pytest.mark.parametrize("has_kafka4", [False, True])
 def test_find_coordinator_creates_the_topic_only_with_the_feature(has_kafka4):
     admin = Mock()
-    creation = AutoTopicCreation(CONFIG, admin, ManualClock(), lambda: True, lambda: has_kafka4)
+    creation = AutoTopicCreation(CONFIG, admin, ManualClock(), lambda: True)
     found = find(KEY_TEXT, has_kafka4=has_kafka4, metadata_cache=MetadataCache(1), auto_topic_creation=creation)
     assert found == [E.COORDINATOR_NOT_AVAILABLE]
     configs = {
