@@ -19,15 +19,9 @@ directory id; 18 the replica's high watermark, which only KRaft's metadata log u
 
 from __future__ import annotations
 
-from types import SimpleNamespace
-from typing import Any
-
-from odradek.broker.fetching._sessions import PartitionKey
-from odradek.broker.replication.results import ClientMetadata, FetchParams, LogReadResult
+from odradek.broker.replication.results import LogReadResult
 from odradek.broker.requests._fetch.admission import CONSUMER_METRICS as CONSUMER_METRICS
 from odradek.broker.requests._fetch.admission import serve
-from odradek.broker.requests._fetch.readers import ANY_CLIENT, params_of
-from odradek.broker.requests._fetch.responses import NO_SESSION, Responses
 from odradek.broker.requests._fetch.responses import partition_answer as partition_answer
 from odradek.broker.requests._fetch.wire import of_message
 from odradek.broker.requests.registry import Call, api
@@ -55,23 +49,3 @@ def handle(call: Call[FetchRequest]) -> FetchResponse | None:
     parsed = of_message(call.request, call.header.api_version, snapshot.topic_names)
     serve(call.broker, snapshot, [(call.raw, parsed)], call.has_quotas)
     return None
-
-
-def consumer_params(
-    request: FetchRequest, version: int, limit: int, client: ClientMetadata = ANY_CLIENT, replica_id: int = -1
-) -> FetchParams:
-    """`limit` bounds the bytes of the response. Only a replica selector looks at `client`."""
-    asked, _, _ = of_message(request, version, {})
-    asked.replica_id = replica_id
-    return params_of(asked, limit, client)
-
-
-def respond_to_consumer(
-    call: Call[FetchRequest], context: Any, key: PartitionKey, tp: TopicPartition, result: LogReadResult
-) -> None:
-    """Respond to a fetch of one partition, whose `FetchContext` the caller has made."""
-    session = SimpleNamespace(count_named=NO_SESSION.count_named, settle=context.settle, give_up=context.throttled)
-    member = call.raw, call if call.has_quotas else None, session
-    cached = context.cached_of(key)
-    Responses(call.broker, call.version, -1, False).respond([member], [(cached, result)], 1, None, [cached.entry])
-    result.release()

@@ -14,10 +14,10 @@ from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.action_queue import ActionQueue
-from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, ReplicatedCallback
+from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, ReplicatedCallback, _Waiter
 from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, ProduceCallback
 from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
-from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run
+from odradek.log.partition._leader_appends import LogAppendInfo, Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records._append_types import drop_frames
@@ -91,17 +91,6 @@ class LeaderAppender:
         if refusal is not ErrorCode.INVALID_REQUIRED_ACKS:
             self._metrics.append_failed(tp.topic, refusal, size)
         return PartitionAppendResult(refusal)
-
-    def append(
-        self, tp: TopicPartition, group: Sequence[Append], origin: AppendOrigin, partition: Partition | None = None
-    ) -> tuple[bool, int]:
-        """Append batches to one partition, by default the one that `tp` names now, and set the outcome of each.
-
-        Returns whether all were stored as sent, and the log start offset.
-        """
-        run = Run.of(group, origin, self._log_for(tp, partition))
-        self.append_run(tp, run, partition)
-        return run.settle() >= 0, run.log_start_offset
 
     def append_writes(
         self,
@@ -206,10 +195,6 @@ class LeaderAppender:
         if isinstance(outcome, LogError):
             self._metrics.refused(outcome.faults)
 
-    def result(self, tp: TopicPartition, append: Append, log_start_offset: int) -> PartitionAppendResult:
-        """The outcome of an append in the terms of a response."""
-        return _as_result(append.outcome or append.info(log_start_offset, -1), log_start_offset)
-
     def result_of(self, run: Run, sender: Any) -> PartitionAppendResult:
         """The outcome of a batch in the terms of a response. The last offset is known while the run has the batch."""
         if sender in run.aside:
@@ -245,7 +230,7 @@ class LeaderAppender:
         self._delayed.produce.try_complete_else_watch(operation, list(results))
 
     def await_replication(
-        self, tp: TopicPartition, group: list[Append], timeout_ms: int, callback: ReplicatedCallback, acks: int
+        self, tp: TopicPartition, group: list[_Waiter], timeout_ms: int, callback: ReplicatedCallback, acks: int
     ) -> None:
         """Call back for written batches of separate requests, given in log order, as the replicas reach them."""
         operation = DelayedAppends(timeout_ms, tp, group, self._partitions, self._metrics, callback, acks)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import Counter, deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from itertools import groupby, repeat, starmap
 from operator import itemgetter
 from typing import Any, TypeVar
@@ -92,7 +92,7 @@ class ReplicaMetrics:
     `has_topic` says whether a topic has a partition here. One that has none gets no meters: clients go on asking for a
     topic that is gone, what they asked before may be counted after it, and nothing would remove them again.
 
-    What every request counts (`appended`, `fetch_requested`, `sent`) is noted, and given to the meters of the topic and
+    What every request counts (`appended`, `all_read`, `sent`) is noted, and given to the meters of the topic and
     of all topics by `flush`; who notes more than `_PENDING_BOUND` flushes.
     """
 
@@ -101,7 +101,7 @@ class ReplicaMetrics:
         self._has_topic = has_topic
         # Lock-free: a deque takes and gives single entries in one step.
         self._appends: deque[tuple[str, int, int, int]] = deque()
-        self._reads: deque[str | tuple[str, int] | _Widths] = deque()
+        self._reads: deque[_Widths] = deque()
         self._sent: deque[tuple[str, int]] = deque()
         self._flush_lock = threading.Lock()
         self.all_topics = TopicMeters(metrics, None)
@@ -139,21 +139,6 @@ class ReplicaMetrics:
         appends.append((topic, size, messages, batches))
         if len(appends) >= _PENDING_BOUND:
             self.flush()
-
-    def fetch_requested(self, topic: str, count: int = 1) -> None:
-        """So many reads of partitions."""
-        reads = self._reads
-        reads.append(topic if count == 1 else (topic, count))
-        if len(reads) >= _PENDING_BOUND:
-            self.flush()
-
-    def partitions_read(self, entries: Sequence[tuple[TopicPartition, object]], times: int = 1) -> None:
-        """So many reads of each of these partitions."""
-        if len(entries) == 1:
-            self.fetch_requested(entries[0][0][0], times)
-            return
-        for topic, alike in groupby(map(_FIRST, map(_FIRST, entries))):
-            self.fetch_requested(topic, len(list(alike)) * times)
 
     def all_read(self, widths: _Widths, times: int) -> None:
         """So many reads of a reader's partitions, which are counted by topic. As in Kafka, unchanged ones count too."""
@@ -214,9 +199,8 @@ class ReplicaMetrics:
                 meters.total_produce.mark(batches)
                 meters.bytes_in.mark(size)
                 meters.messages_in.mark(messages)
-        for read, count in reads.items():
-            one = (read, 1) if isinstance(read, str) else read
-            for topic, times in one.by_topic.items() if isinstance(one, _Widths) else [one]:
+        for widths, count in reads.items():
+            for topic, times in widths.by_topic.items():
                 for meters in self._both(topic):
                     meters.total_fetch.mark(count * times)
         for topic, size in _totals(sent):

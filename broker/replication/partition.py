@@ -25,14 +25,12 @@ from odradek.controller._quorum import machines_of, spanned, spare
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
 from odradek.log.partition._changes import Changes
 from odradek.log.partition._cuts import keep_gap, start_after_remote
-from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run, is_flush_due, write_run
+from odradek.log.partition._leader_appends import LogAppendInfo, Run, is_flush_due, write_run
 from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records._append_types import CheckedBatch
-from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import History
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -328,32 +326,6 @@ class Partition:
 
     # ------------------------------------------------------------------ appends
 
-    def append_as_leader(
-        self,
-        records: Any,
-        origin: AppendOrigin,
-        required_acks: int,
-        guard: VerificationGuard | None = None,
-    ) -> tuple[LogAppendInfo, bool]:
-        """Append records of a client. Returns what the log says and whether the high watermark moved.
-
-        Raises NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS (acks=all only, before anything is written) and the errors
-        of the log.
-        """
-        append = Append(records, required_acks == -1, guard=guard)
-        _, log_start_offset, moved = self.append_group([append], origin)
-        return append.info(log_start_offset, self.leader_epoch), moved
-
-    def append_group(self, group: Sequence[Append], origin: AppendOrigin) -> tuple[int, int, bool]:
-        """Append batches in order and set the outcome of each. Raises NOT_LEADER_OR_FOLLOWER.
-
-        Returns the bytes written (-1 unless every batch was stored as sent), the log start offset, and whether the high
-        watermark moved. The batches are checked before the lock is taken.
-        """
-        run = Run.of(group, origin, self._led_log())
-        moved = self._append_run(run)
-        return run.settle(), run.log_start_offset, moved
-
     def _append_run(self, run: Run) -> bool:
         """Append checked batches in order. Returns whether the high watermark moved. Raises NOT_LEADER_OR_FOLLOWER."""
         # Also before the lock, which a follower holds while it truncates.
@@ -625,11 +597,6 @@ class Partition:
             if self.log is not None:
                 self.replica.acknowledged.tidy(self.log, is_below_min_isr=self.is_under_min_isr)
                 store_history(self.log, self.replica.state.history)
-
-    def end_rests(self) -> None:
-        """Under `lock`: followers whose fetches left the partition out have to look at it again, or to be told."""
-        for replica in self.remote_replicas.values():
-            replica.end_rest(self.topic_partition)
 
 
 def _told(state: LeaderAndIsrPartitionState, recovery: LeaderRecoveryState) -> LeaderAndIsr:

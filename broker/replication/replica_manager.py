@@ -21,7 +21,6 @@ from odradek.broker.replication._health.stalls import hosted_in
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers
 from odradek.broker.replication._leader.deletions import delete_and_store
 from odradek.broker.replication._leader.drains import Drains
-from odradek.broker.replication._leader.fetch_reads import Callback, PausedFetch, read_entries
 from odradek.broker.replication._leader.isr_changes import _check_front, _release_eligible, maybe_shrink_isr
 from odradek.broker.replication._leader.missed_starts import MissedStarts
 from odradek.broker.replication._leader.replica_selector import ReplicaSelector
@@ -42,11 +41,7 @@ from odradek.broker.replication.partitions import OFFLINE, Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.results import (
     DeleteRecordsResult,
-    FetchEntry,
-    FetchParams,
-    LogReadResult,
 )
-from odradek.broker.replication.waiting._reader import SingleFetch
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
@@ -375,42 +370,10 @@ class ReplicaManager:
 
     # ------------------------------------------------------------------ fetch
 
-    def fetch_messages(
-        self,
-        params: FetchParams,
-        entries: Sequence[FetchEntry],
-        callback: Callback,
-        standby: Any = None,
-        earlier: Sequence[LogReadResult | None] | None = None,
-    ) -> None:
-        """Read; answer at once if there is enough or anything to report, else wait in the purgatory.
-
-        The wait also ends when a partition of a `standby` wakes; reading it is left to the callback. `earlier` has no
-        effect.
-        """
-        SingleFetch(self, params, entries, callback, standby).fetch()
-
     def expect_followers(self, partitions: Sequence[Partition]) -> None:
         """This broker leads `partitions` anew: the waits of their followers end, whose next fetch begins with them."""
         for key in self.awaited.expect(partitions):
             self.delayed.check_fetches_of(key)
-
-    def read_from_log(
-        self,
-        params: FetchParams,
-        entries: Sequence[FetchEntry],
-        update_followers: bool,
-        read_before: int = 0,
-        earlier: Sequence[LogReadResult | None] | None = None,
-        defers: bool = False,
-    ) -> list[tuple[TopicPartition, LogReadResult]] | PausedFetch:
-        """Read every entry in order within the byte limits; the first non-empty one may exceed them.
-
-        `read_before` are bytes that the answer has already. One that `defers` returns a `PausedFetch` rather than wait
-        for a disk. `earlier` has no effect.
-        """
-        self.metrics.partitions_read(entries)
-        return read_entries(self, self.selector, params, entries, update_followers, read_before, defers)
 
     # ------------------------------------------------------------------ deletes
 

@@ -96,10 +96,6 @@ class FetchParams:
         self.copy_bytes = 0
         """The results may have this many of their records as bytes, instead of ranges."""
 
-    @property
-    def is_from_follower(self) -> bool:
-        return self.replica_id >= 0
-
 
 class FetchPartitionData(NamedTuple):
     """What a fetch asks of one partition: in a session on either side, and of the log.

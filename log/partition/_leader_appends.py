@@ -10,10 +10,9 @@ limit, roll, producer state, write.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import chain
-from operator import attrgetter
 from struct import Struct
 from types import MappingProxyType
 from typing import Any, Final
@@ -77,59 +76,6 @@ class LogAppendInfo:
         return self.last_offset - self.first_offset + 1 if self.first_offset >= 0 else 0
 
 
-class Append:
-    """One batch for a partition, and its outcome, for callers that do not make a `Run` themselves.
-
-    `needs_all_replicas` is acks=all. `outcome` stays None if the batch was stored as sent from `first_offset` to
-    `last_offset`; otherwise it is the error, or the details of an append that has done more.
-    """
-
-    __slots__ = (
-        "checked",
-        "first_offset",
-        "guard",
-        "last_offset",
-        "needs_all_replicas",
-        "outcome",
-        "records",
-        "sender",
-    )
-
-    first_offset: int
-    last_offset: int
-    transaction_version = 0
-    """Set only in a `MarkerAppend`."""
-
-    def __init__(
-        self, records: Any, needs_all_replicas: bool, sender: Any = None, guard: VerificationGuard | None = None
-    ) -> None:
-        """`sender` is the caller's, to find the request again."""
-        self.records = records
-        self.needs_all_replicas = needs_all_replicas
-        self.sender = sender
-        self.guard = guard
-        self.checked: CheckedBatch | None = None
-        self.outcome: LogAppendInfo | Exception | None = None
-
-    def info(self, log_start_offset: int, leader_epoch: int) -> LogAppendInfo:
-        """The outcome in full. Raises the error of a failed append."""
-        outcome, checked = self.outcome, self.checked
-        if isinstance(outcome, Exception):
-            raise outcome
-        assert checked is not None, "the batch has not been appended"
-        return outcome or _details(checked, self.first_offset, log_start_offset, leader_epoch)
-
-
-class MarkerAppend(Append):
-    """A transaction marker whose coordinator has named its transaction version."""
-
-    __slots__ = ("transaction_version",)
-
-    def __init__(self, records: Any, needs_all_replicas: bool, transaction_version: int) -> None:
-        super().__init__(records, needs_all_replicas)
-        self.transaction_version = transaction_version
-
-
 class Run:
     """The batches that one partition takes together, and their outcomes. Each is under a key for its sender.
 
@@ -153,25 +99,6 @@ class Run:
         self.aside: dict[Any, LogAppendInfo | Exception] = {}
         self.size = 0
         self.first_offset = self.end_offset = self.log_start_offset = -1
-
-    @classmethod
-    def of(cls, appends: Sequence[Append], origin: AppendOrigin, log: PartitionLog | Exception) -> Run:
-        """A run whose senders are `appends`; `settle` gives them their outcomes."""
-        run = cls(origin, attrgetter("needs_all_replicas"))
-        run.guards = {append: append.guard for append in appends}
-        run.transaction_versions = {append: append.transaction_version for append in appends}
-        run.add(((append, append.records) for append in appends), log)
-        return run
-
-    def settle(self) -> int:
-        """Returns the bytes of all batches if each was stored as sent, otherwise -1."""
-        for append, batch in self.batches.items():
-            append.outcome = self.aside.get(append)
-            if not self.has_failed(append):
-                append.checked = batch
-                append.first_offset = self.offsets[append]
-                append.last_offset = append.first_offset + append.checked.last_offset_delta
-        return -1 if self.aside else self.size
 
     def add(self, sent: Iterable[tuple[Any, Any]], log: PartitionLog | Exception) -> None:
         """Check the records of senders, whatever that costs. Call it without a lock; an error stands for no log."""

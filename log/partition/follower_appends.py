@@ -15,10 +15,10 @@ from odradek.log.errors import (
     UnexpectedAppendOffsetError,
 )
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET
-from odradek.log.partition._leader_appends import LogAppendInfo, is_flush_due
+from odradek.log.partition._leader_appends import LogAppendInfo
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, ProducerStateEntry
-from odradek.log.records.batch import CONTROL_MASK, MAX_INT32, TRANSACTIONAL_MASK, Buffer, RecordBatch, peek
+from odradek.log.records.batch import CONTROL_MASK, MAX_INT32, TRANSACTIONAL_MASK, Buffer, RecordBatch
 from odradek.log.records.validation import AppendOrigin, _Produced, _scan_replicated
 
 logger = logging.getLogger("log.appends")
@@ -29,20 +29,12 @@ _new: Final = tuple.__new__
 _Continued = dict[int, tuple[ProducerStateEntry, list[BatchMetadata]]]
 
 
-def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
-    """Write the complete batches among `records`.
+def append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
+    """Write the complete batches among `records`. The caller flushes, after it has released its own lock.
 
     Raises `UnexpectedAppendOffsetError` if they start below the log end, `CorruptRecordError`,
     `OffsetsOutOfOrderError`, `StorageError`.
     """
-    info = append_unflushed(log, records)
-    if info.valid_bytes and is_flush_due(log):
-        log.flush()
-    return info
-
-
-def append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
-    """`append_as_follower` for a caller that holds a lock, and flushes after releasing it."""
     view = memoryview(records)
     size, first, last, max_timestamp, offset_of_max, increase, epochs, produced = _scan_replicated(view)
     if not size:
@@ -80,12 +72,6 @@ def append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
             log.leader_epoch_cache.truncate_from_end(log.log_end_offset)
             raise
     return info
-
-
-def append_continuation(log: PartitionLog, records: Buffer) -> LogAppendInfo | None:
-    """`append_as_follower` of batches that begin at the log end offset; None, having changed nothing, for others."""
-    head = peek(records)
-    return append_as_follower(log, records) if head is not None and head[0] == log.log_end_offset else None
 
 
 def _forget_epochs(log: PartitionLog) -> None:

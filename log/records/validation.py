@@ -7,7 +7,6 @@ for another codec, when the offsets inside a compressed batch have gaps, or when
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any, Final
 
 from odradek.log.config import LogConfig
@@ -27,11 +26,10 @@ from odradek.log.records.batch import (
     LOG_OVERHEAD,
     NO_TIMESTAMP,
     Buffer,
-    RecordBatch,
 )
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.compression import DECOMPRESSION_LIMIT, codec_for
-from odradek.log.records.old_formats import LegacyBatch, iter_entries
+from odradek.log.records.old_formats import iter_entries
 
 _HEADER: Final = HEADER.unpack_from
 _NO_HEADER: Final = (0,) * 13
@@ -67,38 +65,6 @@ def validate_for_leader(
     source = codec_for(batch.codec if rebuilt is None else rebuilt.source_codec)
     append_ms = now_ms if checked.traits & NEEDS_APPEND_TIME else NO_TIMESTAMP
     return ValidatedRecords(batch.view, batch, source, append_ms, rebuilt is not None, checked.conversion)
-
-
-@dataclass(slots=True)
-class FollowerBatches:
-    """What a follower append needs to know about its data: the complete batches and their extremes.
-
-    `valid_bytes` ends at the last complete batch. `shallow_offset_of_max_timestamp` is the last offset of the first
-    batch that has `max_timestamp`.
-    """
-
-    batches: list[RecordBatch | LegacyBatch]
-    valid_bytes: int
-    first_offset: int
-    last_offset: int
-    max_timestamp: int
-    shallow_offset_of_max_timestamp: int
-    offsets_increase: bool
-    source_codec: int
-
-
-def check_for_follower(records: Buffer) -> FollowerBatches:
-    """Checks replicated data: sizes and checksums. Raises CorruptRecordError.
-
-    `first_offset` is the base offset of the first batch; for an old format, whose wrappers carry their last offset
-    only, it is the last offset of the first batch. With no complete batch all offsets are -1.
-    """
-    size, first_offset, last_offset, max_timestamp, offset_of_max, increase, _, _ = _scan_replicated(
-        memoryview(records)
-    )
-    batches = list(iter_entries(records))
-    codec = next((batch.codec for batch in reversed(batches) if batch.codec), 0)
-    return FollowerBatches(batches, size, first_offset, last_offset, max_timestamp, offset_of_max, increase, codec)
 
 
 def _scan_replicated(view: memoryview) -> _Scan:

@@ -349,15 +349,6 @@ class ClusterClient:
             forget=lambda: self._topics.pop(topic, None),
         )
 
-    def leader_connection(
-        self, topic: str, partition: int
-    ) -> contextlib.AbstractContextManager[tuple[Connection, Versions]]:
-        """A connection to the leader for one user who has several requests in flight on it; nothing is tried again.
-
-        Raises `ApiError` when there is no leader, on entering `ConnectionFailed`.
-        """
-        return self._pool.borrowed(self._leader(topic, partition), self._deadline(None))
-
     def broker_connection(
         self, broker_id: int | BrokerAddress, timeout_ms: int | None = None
     ) -> contextlib.AbstractContextManager[tuple[Connection, Versions]]:

@@ -16,11 +16,11 @@ from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import iter_records
-from odradek.log.records.validation import check_for_follower
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import BackgroundScheduler
+from tests.support.batches import checked_batches
 from tests.support.cluster import ROOT, python_environment
 from tests.support.polling import TIMEOUT_S
 
@@ -124,7 +124,7 @@ def check(log: PartitionLog) -> None:
     offset = expected = 0
     while offset < log.log_end_offset:
         info = log.read(offset, 1 << 20)
-        batches = check_for_follower(info.records.read()).batches
+        batches = checked_batches(info.records.read())
         info.records.release()
         assert batches
         for batch in batches:

@@ -20,14 +20,13 @@ from odradek.log.management.manager import LogManager
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import Record, iter_records
-from odradek.log.records.validation import check_for_follower
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import BackgroundScheduler
 from tests.reference.kafka import require, run_tool
 from tests.support.appends import append_as_leader
-from tests.support.batches import build_batch
+from tests.support.batches import build_batch, checked_batches
 from tests.support.cluster import Broker, Cluster
 from tests.support.until_end import until_end
 
@@ -132,7 +131,7 @@ def records(log: PartitionLog) -> list[tuple[int, bytes]]:
     offset = log.log_start_offset
     while offset < log.last_stable_offset:
         info = log.read(offset, 1 << 20, FetchIsolation.TXN_COMMITTED, True)
-        batches = check_for_follower(info.records.read()).batches
+        batches = checked_batches(info.records.read())
         info.records.release()
         aborted = info.aborted_transactions
         assert aborted is not None

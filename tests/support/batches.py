@@ -17,8 +17,9 @@ from odradek.log.records.batch import (
     peek,
 )
 from odradek.log.records.compression import Codec
-from odradek.log.records.old_formats import LegacyBatch, down_converted
+from odradek.log.records.old_formats import LegacyBatch, down_converted, iter_entries
 from odradek.log.records.record import BatchBuilder, Record
+from odradek.log.records.validation import _scan_replicated
 
 
 def build_batch(
@@ -79,6 +80,12 @@ def iter_batches(buffer: Buffer, position: int = 0, end: int | None = None) -> I
             raise CorruptRecordError(f"a record batch of {size} bytes is smaller than its header")
         yield RecordBatch(buffer, position)
         position += size
+
+
+def checked_batches(buffer: Buffer) -> list[RecordBatch | LegacyBatch]:
+    """The complete batches of any format, after a follower's checks of sizes and checksums."""
+    _scan_replicated(memoryview(buffer))
+    return list(iter_entries(buffer))
 
 
 def down_convert(batches: Iterable[RecordBatch | LegacyBatch], magic: int, first_offset: int = 0) -> bytes:

@@ -35,7 +35,6 @@ from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.partition._start.value import NEW
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.record import iter_records
-from odradek.log.records.validation import check_for_follower
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.update_metadata import (
     UpdateMetadataPartitionState,
@@ -47,6 +46,7 @@ from odradek.timer.chance import SeededChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.news import News
+from tests.support.batches import checked_batches
 from tests.unit.log.harness import Harness, append, contents
 from tests.unit.timer.test_threads import in_threads
 
@@ -128,7 +128,7 @@ def test_appends_reads_and_rolls(tmp_path: Path) -> None:
             data = info.records.read()
         finally:
             info.records.release()
-        return [r.offset for batch in check_for_follower(data).batches for r in iter_records(batch)]
+        return [r.offset for batch in checked_batches(data) for r in iter_records(batch)]
 
     in_threads(THREADS, work)
     assert log.log_end_offset == writers * each

@@ -70,8 +70,9 @@ def read_entries(
     read_before: int,
     defers: bool,
 ) -> Results | PausedFetch:
-    """See `ReplicaManager.read_from_log`.
+    """Read every entry in order within the byte limits; the first non-empty one may exceed them.
 
+    `read_before` are bytes that the response has already. A read that `defers` pauses rather than wait for a disk.
     Operations that a follower's progress completes are checked at the end, so that each finds all partitions done.
     """
     is_follower, client = params.replica_id >= 0, params.client

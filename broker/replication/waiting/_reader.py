@@ -9,13 +9,12 @@ or completes that fetch changes it. Other threads mark, watch and look, all in s
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers, FollowerKey
-from odradek.broker.replication._leader.fetch_reads import Callback, PausedFetch, Replicas, Results, read_entries
+from odradek.broker.replication._leader.fetch_reads import PausedFetch, Replicas, Results, read_entries
 from odradek.broker.replication._replica.remote_tier import AwaitedRead, RemoteTier, remote_tier_of
 from odradek.broker.replication.metrics import _Widths as Widths
 from odradek.broker.replication.partition import Partition
@@ -26,7 +25,7 @@ from odradek.log.partition._changes import UNWATCHED
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._kept import KeptOperation, KeptPurgatory
+from odradek.timer._kept import KeptOperation
 
 if TYPE_CHECKING:
     from odradek.broker.replication._leader.replica_selector import ReplicaSelector
@@ -275,35 +274,3 @@ class Reader(KeptOperation, Generic[S]):
 
 def _rank(subscription: Subscription) -> int:
     return subscription.rank
-
-
-class SingleFetch(Reader[Subscription]):
-    """The reader of `ReplicaManager.fetch_messages`, which gives every result to a callback."""
-
-    def __init__(
-        self, manager: Manager, params: FetchParams, entries: Sequence[FetchEntry], then: Callback, standby: Any
-    ) -> None:
-        super().__init__(manager)
-        self.params, self._then, self._standby = params, then, standby
-        if entries or standby is not None:
-            self.widths = Widths(Counter(tp.topic for tp, _ in entries))
-        self._entries = {Subscription(self, rank): entry for rank, entry in enumerate(entries)}
-        for each, entry in self._entries.items():
-            each.entry, self.marked[each] = entry, None
-
-    def wait(self, purgatory: KeptPurgatory, timeout_ms: int) -> None:
-        super().wait(purgatory, timeout_ms)
-        if self._standby is not None:
-            self._standby.wait(self, self.purgatory.make_due)
-            self.try_complete()
-
-    def is_ready(self) -> bool:
-        return bool(self._standby is not None and self._standby.woken()) or super().is_ready()
-
-    def respond(self) -> None:
-        entries, self._entries = self._entries, {}
-        results = [(tp, self.found[each]) for each, (tp, _) in entries.items()]
-        for each in entries:
-            each.stop()
-        self.cancel()
-        self._then(results)

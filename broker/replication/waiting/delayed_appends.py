@@ -10,26 +10,27 @@ from typing import Any, NamedTuple
 
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
-from odradek.log.partition._leader_appends import Append, Run
+from odradek.log.partition._leader_appends import Run
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation
-
-ReplicatedCallback = Callable[[list[Append], ErrorCode], None]
-"""Called with each append exactly once, from any thread, for one or more at a time."""
 
 _LAST_OFFSET = attrgetter("last_offset")
 _NO_TIMEOUT_MS = 2**31 - 1
 
 
 class _Waiter(NamedTuple):
-    """A written batch of a run. It waits in place of an `Append`."""
+    """A written batch of a run."""
 
     last_offset: int
     sender: Any
 
 
-def _waiters_of(run: Run) -> list[Any]:
+ReplicatedCallback = Callable[[list[_Waiter], ErrorCode], None]
+"""Called with each append exactly once, from any thread, for one or more at a time."""
+
+
+def _waiters_of(run: Run) -> list[_Waiter]:
     """The written batches with acks=all, or all of them if the run awaits a flush, in log order."""
     offsets, aside, needs_all_replicas, new = run.offsets, run.aside, run.needs_all_replicas, tuple.__new__
     waiters = [
@@ -57,7 +58,7 @@ class DelayedAppends(DelayedOperation):
         self,
         timeout_ms: int,
         tp: TopicPartition,
-        appends: list[Append],
+        appends: list[_Waiter],
         partitions: Partitions,
         metrics: ReplicaMetrics,
         callback: ReplicatedCallback,
@@ -101,7 +102,7 @@ class DelayedAppends(DelayedOperation):
             self._callback(released, error)
         return not self._waiting
 
-    def _take(self, count: int | None) -> list[Append]:
+    def _take(self, count: int | None) -> list[_Waiter]:
         with self._waiting_lock:
             taken = self._waiting[:count]
             self._waiting = self._waiting[len(taken) :]

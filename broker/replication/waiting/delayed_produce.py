@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, _Waiter, timeout_of
-from odradek.log.partition._leader_appends import Append
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.purgatory import DelayedOperation
@@ -40,7 +38,7 @@ class DelayedProduce(DelayedOperation):
         self._waits = []
         for tp, result in results.items():
             if result.error is ErrorCode.NONE:
-                waiters: list[Any] = [_Waiter(result.last_offset, result)]
+                waiters = [_Waiter(result.last_offset, result)]
                 result.error = ErrorCode.REQUEST_TIMED_OUT
                 self._waits.append(DelayedAppends(timeout_ms, tp, waiters, partitions, metrics, _set_error, acks))
 
@@ -54,5 +52,5 @@ class DelayedProduce(DelayedOperation):
         self._callback(self._results)
 
 
-def _set_error(appends: list[Append], error: ErrorCode) -> None:
+def _set_error(appends: list[_Waiter], error: ErrorCode) -> None:
     appends[0].sender.error = error

@@ -16,13 +16,13 @@ from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.log.records.validation import AppendOrigin, check_for_follower
+from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.support.appends import append_as_leader
-from tests.support.batches import build_batch
+from tests.support.batches import build_batch, checked_batches
 from tests.support.platforms import path_of
 
 TP = TopicPartition("topic", 0)
@@ -86,7 +86,7 @@ def contents(
         info = log.read(offset, max_length, isolation, min_one_message=True)
         data = info.records.read()
         info.records.release()
-        batches = check_for_follower(data).batches
+        batches = checked_batches(data)
         if not batches:
             break
         for one in batches:

@@ -21,10 +21,10 @@ from odradek.log.config import LogConfig
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.log.records.validation import AppendOrigin, check_for_follower
+from odradek.log.records.validation import AppendOrigin
 from tests import sized
 from tests.support.appends import append_as_leader
-from tests.support.batches import build_batch
+from tests.support.batches import build_batch, checked_batches
 from tests.unit.log.harness import Harness
 
 HORIZON_MS = 1000
@@ -208,7 +208,7 @@ class CompactedModel(RuleBasedStateMachine):
         bound = self.log.last_stable_offset if isolation is FetchIsolation.TXN_COMMITTED else self.end
         while offset < bound:
             info = self.log.read(offset, 700, isolation, min_one_message=True)
-            batches = check_for_follower(info.records.read()).batches
+            batches = checked_batches(info.records.read())
             info.records.release()
             if not batches:
                 break

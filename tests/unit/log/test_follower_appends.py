@@ -6,7 +6,7 @@ import pytest
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
-from odradek.log.partition.follower_appends import append_continuation, append_unflushed
+from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.producers.producer_state import ProducerAppendInfo
 from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
@@ -79,6 +79,5 @@ def test_batches_inside_a_transaction_are_only_remembered(tmp_path, monkeypatch)
         append_as_leader(leader, records, 0)
     append_unflushed(follower, leader.read(0, len(records)).records.read())
     monkeypatch.setattr(ProducerAppendInfo, "append", None)
-    assert append_continuation(follower, leader.read(2, 9000).records.read()) is None
-    assert append_continuation(follower, leader.read(1, 9000).records.read()).last_offset == 3
+    assert append_unflushed(follower, leader.read(1, 9000).records.read()).last_offset == 3
     assert state(follower) == state(leader)

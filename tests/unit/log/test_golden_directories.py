@@ -12,14 +12,12 @@ from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.files.meta_properties import read_meta_properties
 from odradek.log.management.manager import LogManager
 from odradek.log.producers.producer_snapshot import read_snapshot
-from odradek.log.records.batch import RecordBatch
-from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import iter_records
-from odradek.log.records.validation import check_for_follower
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
+from tests.support.batches import checked_batches
 from tests.support.paths import GOLDEN
 
 CONFIG = LogConfig(segment_index_bytes=8192)
@@ -52,17 +50,9 @@ def open_copy(folder: str, tmp_path: Path) -> tuple[Path, Path, LogManager]:
 
 def latest_timestamp(data: Path) -> int:
     return max(
-        (
-            batch.max_timestamp
-            for path in data.glob("*/*.log")
-            for batch in check_for_follower_quietly(path.read_bytes())
-        ),
+        (batch.max_timestamp for path in data.glob("*/*.log") for batch in checked_batches(path.read_bytes())),
         default=0,
     )
-
-
-def check_for_follower_quietly(data: bytes) -> list[RecordBatch | LegacyBatch]:
-    return check_for_follower(data).batches
 
 
 def files(directory: Path) -> dict[str, object]:
@@ -204,14 +194,14 @@ def test_every_record_is_served(folder: str, tmp_path: Path) -> None:
         expected = [
             (record.offset, record.value)
             for path in sorted((golden / str(log.topic_partition)).glob("*.log"))
-            for batch in check_for_follower(path.read_bytes()).batches
+            for batch in checked_batches(path.read_bytes())
             for record in iter_records(batch)
             if record.offset >= log.log_start_offset
         ]
         found, offset = [], log.log_start_offset
         while offset < log.log_end_offset:
             info = log.read(offset, 1500, min_one_message=True)
-            batches = check_for_follower(info.records.read()).batches
+            batches = checked_batches(info.records.read())
             info.records.release()
             if not batches:
                 break

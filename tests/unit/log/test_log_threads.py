@@ -15,7 +15,7 @@ from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.partition.retention import delete_old_segments
 from odradek.log.records.record import iter_records
-from odradek.log.records.validation import check_for_follower
+from tests.support.batches import checked_batches
 from tests.unit.log.harness import Harness, append
 
 SECONDS = 1.5
@@ -57,7 +57,7 @@ def test_readers_beside_a_writer(tmp_path: Path) -> None:
                     data = info.records.read()
                 finally:
                     info.records.release()
-                for batch in check_for_follower(data).batches:
+                for batch in checked_batches(data):
                     for record in iter_records(batch):
                         assert record.value == value(record.offset), record
                 fetch_offset_by_timestamp(log, 1000 + offset)

@@ -24,10 +24,9 @@ from odradek.log.partition.retention import delete_old_segments
 from odradek.log.producers.earlier_batches import MAX_INDEX_ENTRIES
 from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.records.record import Record, iter_records
-from odradek.log.records.validation import check_for_follower
 from tests import sized
 from tests.support.appends import append_as_leader
-from tests.support.batches import build_batch
+from tests.support.batches import build_batch, checked_batches
 from tests.unit.log.harness import Harness, batch
 
 CONFIG = LogConfig(
@@ -78,7 +77,7 @@ class LogModel(RuleBasedStateMachine):
     # ---- appending
 
     def _stored(self, data: bytes | bytearray, base: int, **extra: int) -> Batch:
-        stored = check_for_follower(bytes(data)).batches[0]
+        stored = checked_batches(bytes(data))[0]
         records = tuple((r.offset, r.timestamp, r.value or b"") for r in iter_records(stored))
         return Batch(base, stored.last_offset, records, stored.partition_leader_epoch, len(data), **extra)
 
@@ -252,7 +251,7 @@ class LogModel(RuleBasedStateMachine):
         recovery_point = self.log.recovery_point
         path = self.harness.partition_dir / f"{active.base_offset:020d}.log"
         before = path.read_bytes()
-        bounds = [(b.position + b.size_in_bytes, b.last_offset + 1) for b in check_for_follower(before).batches]
+        bounds = [(b.position + b.size_in_bytes, b.last_offset + 1) for b in checked_batches(before)]
         safe = max((end for end, offset in bounds if offset <= recovery_point), default=0)
         cut = safe + int(at * (len(before) - safe))
         self.log.close_handles()
@@ -321,7 +320,7 @@ class LogModel(RuleBasedStateMachine):
         info = self.log.read(start, limit, kind, min_one_message=True)
         data = info.records.read()
         info.records.release()
-        got = check_for_follower(data).batches
+        got = checked_batches(data)
         wanted = next((b for b in self.batches if b.last >= start), None)
         if wanted is None or start >= bound or wanted.base >= bound:
             assert not got
@@ -340,7 +339,7 @@ class LogModel(RuleBasedStateMachine):
         offset = self.start
         while offset < self.end:
             info = self.log.read(offset, 1 << 20)
-            batches = check_for_follower(info.records.read()).batches
+            batches = checked_batches(info.records.read())
             info.records.release()
             if not batches:
                 break

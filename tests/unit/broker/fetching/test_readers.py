@@ -13,10 +13,10 @@ from odradek.broker.replication._leader import partition_reads
 from odradek.broker.replication.waiting._reader import Subscription
 from odradek.log.partition import _newest
 from odradek.log.records.old_formats import iter_entries
-from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol._file_range import is_file_range
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
+from tests.support.appends import append_to_partition
 from tests.unit.broker.fetching.serving import Link, Server
 from tests.unit.broker.harness import TOPIC_ID
 from tests.unit.log.harness import batch
@@ -94,7 +94,7 @@ def test_a_change_wakes_nobody_before_its_own_partition_is_checked(server):
     link, partition = Link(), server.at(0)
     send(server, link, wait_ms=500)
     with partition.lock:
-        partition.append_as_leader(batch(b"x"), AppendOrigin.CLIENT, 1)
+        append_to_partition(partition, batch(b"x"))
         server.settle()
         server.delayed.check_all(server.at(1).topic_partition)
         assert not link.said

@@ -9,6 +9,7 @@ import pytest
 from odradek.broker.api.fetch import partition_answer
 from odradek.broker.fetching import _bounds
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers
+from odradek.broker.replication._leader.fetch_reads import read_entries
 from odradek.broker.replication._leader.isr_changes import maybe_shrink_isr
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
@@ -55,18 +56,21 @@ class Reference:
     def begin(self, request, version, principal):
         self.answer, self.until_ms = None, self.server.clock.monotonic_ms() + request.max_wait_ms
         self.params = params_of(of_message(request, version, {})[0], 1 << 20, ANY_CLIENT)
-        self.params.only_leader_without_epoch = not self.params.is_from_follower
+        self.params.only_leader_without_epoch = self.params.replica_id < 0
         self._update_session(request, TOPIC_ID if version >= 13 else ZERO_UUID)
         known = () if principal in self.server.denied else self.server.snapshot.topics["t"]
         error = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if known else ErrorCode.TOPIC_AUTHORIZATION_FAILED
         self.refused = [(TopicPartition("t", n), LogReadResult(error)) for n in self.wanted if n not in known]
         self.entries = [(TopicPartition("t", n), data) for n, data in self.wanted.items() if n in known]
-        results = self.manager.read_from_log(self.params, self.entries, False)
+        results = self._read()
         found = [result for _, result in results]
         self.places = [each.fetch_offset_metadata for each in found]
         is_urgent = not found or any(not (each.size or each.is_nothing) for each in found)
         if is_urgent or not request.max_wait_ms or sum(each.size for each in found) >= request.min_bytes:
             self._respond(results)
+
+    def _read(self):
+        return read_entries(self.manager, self.manager.selector, self.params, self.entries, False, 0, False)
 
     def _update_session(self, request, topic_id):
         self.is_incremental = request.session_epoch > 0
@@ -86,7 +90,7 @@ class Reference:
             self.server.clock.monotonic_ms() >= self.until_ms
             or has_enough(self.manager, self.params, zip(self.entries, self.places, strict=True))
         ):
-            self._respond(self.manager.read_from_log(self.params, self.entries, False))
+            self._respond(self._read())
 
     def _respond(self, results):
         self.answer = []

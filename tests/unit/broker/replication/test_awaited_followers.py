@@ -17,6 +17,7 @@ from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrRequest,
     LeaderAndIsrTopicState,
 )
+from tests.support.fetches import fetch_from
 from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker
 
 NEXT = TopicPartition("t", 1)
@@ -37,7 +38,7 @@ def fetch(broker: LeadingBroker, *partitions: TopicPartition, replica: int = 2) 
     answers: Answers = []
     params = FetchParams(17, replica, 7, 500, 1, 1 << 20, FetchIsolation.LOG_END)
     data = FetchPartitionData(TOPIC_ID, 0, 0, 1 << 20, 1, -1)
-    broker.manager.fetch_messages(params, [(tp, data) for tp in partitions], answers.append)
+    fetch_from(broker.manager, params, [(tp, data) for tp in partitions], answers.append)
     return answers
 
 

@@ -23,6 +23,7 @@ from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages import leader_and_isr, update_metadata
 from odradek.timer.clock import ManualClock, SystemClock
+from tests.support.fetches import fetch_from
 from tests.support.polling import TIMEOUT_S, eventually
 from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker
 from tests.unit.log.test_stalls import check, hanging
@@ -144,7 +145,7 @@ def fetch(broker, replica_id, offset, last_epoch=-1):
     isolation = FetchIsolation.LOG_END if replica_id >= 0 else FetchIsolation.HIGH_WATERMARK
     params, found = FetchParams(13, replica_id, -1, 0, 1, 1 << 20, isolation), []
     entry = TP, FetchPartitionData(TOPIC_ID, offset, 0, 1 << 20, 1, last_epoch)
-    broker.manager.fetch_messages(params, [entry], lambda it: found.extend((it[0][1], threading.current_thread())))
+    fetch_from(broker.manager, params, [entry], lambda it: found.extend((it[0][1], threading.current_thread())))
     return found
 
 

@@ -12,6 +12,7 @@ from odradek.broker.replication.waiting import _reader
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
+from tests.support.fetches import fetch_from
 from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker
 
 Results = list[tuple[TopicPartition, LogReadResult]]
@@ -30,7 +31,7 @@ def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
 ) -> None:
     broker = LeadingBroker(tmp_path)
     broker.lead([1, 2])
-    broker.manager.fetch_messages(params(), [(TP, wanted(0))], lambda results: None)
+    fetch_from(broker.manager, params(), [(TP, wanted(0))], lambda results: None)
     read = _reader.read_entries
 
     def read_then_append(*given: Any) -> Results:
@@ -41,7 +42,7 @@ def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
 
     monkeypatch.setattr(_reader, "read_entries", read_then_append)
     answers: list[Results] = []
-    broker.manager.fetch_messages(params(500), [(TP, wanted(0))], answers.append)
+    fetch_from(broker.manager, params(500), [(TP, wanted(0))], answers.append)
     ((_, result),) = answers[0]
     assert result.size > 0
     result.release()
@@ -53,7 +54,7 @@ def test_what_happens_while_it_waits_ends_the_wait(tmp_path: Path, change: str) 
     broker.lead([1, 2])
     answers: list[Results] = []
     for _ in range(2):  # the second finds nothing to note but the time
-        broker.manager.fetch_messages(params(500), [(TP, wanted(0))], answers.append)
+        fetch_from(broker.manager, params(500), [(TP, wanted(0))], answers.append)
     assert not answers
     assert broker.delayed.fetch.num_delayed == 2
     if change == "a record":

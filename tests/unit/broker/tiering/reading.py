@@ -32,6 +32,7 @@ from odradek.timer.executor import InlineExecutor
 from odradek.timer.purgatory import Purgatory
 from odradek.timer.timer import SystemTimer
 from tests.support.appends import append_as_leader
+from tests.support.fetches import fetch_from
 from tests.support.memory_store import MemoryStore
 from tests.unit.broker.harness import TOPIC_ID, LeadingBroker
 from tests.unit.log.harness import batch
@@ -150,7 +151,7 @@ class TieredBroker(LeadingBroker):
             for number, offset in (offsets if isinstance(offsets, dict) else {0: offsets}).items()
         ]
         results = []
-        self.manager.fetch_messages(params, entries, lambda found: results.extend(result for _, result in found))
+        fetch_from(self.manager, params, entries, lambda found: results.extend(result for _, result in found))
         return results
 
     def read(self, offsets, **options):

@@ -24,6 +24,7 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
 )
 from tests.support.appends import append_to_partition
+from tests.support.fetches import fetch_from
 from tests.support.polling import eventually
 from tests.support.wire import batch, fresh_name
 from tests.unit.broker.turns.driven import driven_broker
@@ -109,7 +110,7 @@ def test_a_failed_search_for_the_last_stable_offset_keeps_no_marker_waiting(brok
     replicate(broker, tp)
     params, fetched = FetchParams(12, -1, -1, 60_000, 1, 1000, FetchIsolation.TXN_COMMITTED), []
     wanted = FetchPartitionData(broker.partition(*tp).topic_id, 0, -1, 1000, -1)
-    broker.context.replica_manager.fetch_messages(params, [(tp, wanted)], fetched.extend)
+    fetch_from(broker.context.replica_manager, params, [(tp, wanted)], fetched.extend)
     responses = send(broker, marker(first, tp))
     assert not fetched
 

@@ -308,7 +308,7 @@ def test_a_batch_of_offsets_equals_the_general_builder(version, codec):
                 at = random.randrange(5)
                 fields[at] = random.choice(choices[at])
             value = OffsetAndMetadata(random.randrange(-1, 1 << 62), random.randrange(-1, 9), *fields[1:4])
-            offsets[TopicPartition(fields[0], index)] = value.with_topic_id(fields[4])
+            offsets[TopicPartition(fields[0], index)] = value._replace(topic_id=fields[4])
         builder = BatchBuilder(codec=codec, base_sequence=0)
         for partition, value in offsets.items():
             builder.append(1_234, keys.offset(group, partition), values.offset_value(value, version))

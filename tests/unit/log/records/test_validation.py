@@ -27,7 +27,7 @@ from odradek.log.records.record import (
 from odradek.log.records.validation import (
     AppendOrigin,
     ValidatedRecords,
-    check_for_follower,
+    _scan_replicated,
     validate_for_leader,
 )
 from tests.support.batches import build_batch
@@ -338,16 +338,17 @@ def test_old_formats_are_checked() -> None:
 def test_follower_data() -> None:
     first = build_batch([Record(10, NOW + 5, b"a", b"1"), Record(12, NOW, b"b", b"2")])
     second = build_batch([Record(13, NOW + 5, b"c", b"3")], codec=Codec.LZ4)
-    found = check_for_follower(bytes(first + second + first[:30]))
-    assert [batch.base_offset for batch in found.batches] == [10, 13]
-    assert (found.first_offset, found.last_offset, found.valid_bytes) == (10, 13, len(first) + len(second))
-    assert (found.max_timestamp, found.shallow_offset_of_max_timestamp) == (NOW + 5, 12)
-    assert found.offsets_increase
-    assert not check_for_follower(bytes(second + first)).offsets_increase
+
+    def scan(data):
+        """Its bytes, first and last offset, max timestamp and that one's offset, and whether the offsets increase."""
+        return _scan_replicated(memoryview(bytes(data)))[:6]
+
+    assert scan(first + second + first[:30]) == (len(first) + len(second), 10, 13, NOW + 5, 12, True)
+    assert scan(second + first)[-1] is False
     second[-1] ^= 1
     with pytest.raises(CorruptRecordError):
-        check_for_follower(bytes(first + second))
-    assert check_for_follower(b"").first_offset == -1
+        scan(first + second)
+    assert scan(b"")[:2] == (0, -1)
 
 
 def test_builder_levels_are_the_topics() -> None:

@@ -53,21 +53,21 @@ def test_written_versions_are_those_of_the_messages(version: int) -> None:
     ("topic_id", "tags"), [(bytes(range(16)), "010010" + bytes(range(16)).hex()), (bytes(16), "00")]
 )
 def test_version_4_has_the_bytes_that_kafka_4_4_writes(topic_id, tags):
-    value = OffsetAndMetadata(5, 3, "m", 7).with_topic_id(topic_id)
+    value = OffsetAndMetadata(5, 3, "m", 7, topic_id=topic_id)
     assert values.offset_value(value, 4).hex() == "0004000000000000000500000003026d0000000000000007" + tags
 
 
 @pytest.mark.parametrize("topic_id", [b"t" * 16, bytes(16)])
 @pytest.mark.parametrize("metadata", ["", "ü", "x" * 126, "x" * 127, "x" * 4_096, "\1\0\x10" * 9])
 def test_version_4_agrees_with_the_message(metadata, topic_id):
-    value = OffsetAndMetadata(5, 3, metadata, 7).with_topic_id(topic_id)
+    value = OffsetAndMetadata(5, 3, metadata, 7, topic_id=topic_id)
     message = OffsetCommitValue(offset=5, leader_epoch=3, metadata=metadata, commit_timestamp=7, topic_id=topic_id)
     assert values.offset_value(value, 4) == message.encode_versioned(4)
     assert values.decode_offset_value(message.encode_versioned(4)) == value
 
 
 def test_an_expiry_needs_version_1() -> None:
-    assert values.offset_value(OffsetAndMetadata(1, 2, "", 3, 4).with_topic_id(b"t" * 16), 4)[:2] == b"\x00\x01"
+    assert values.offset_value(OffsetAndMetadata(1, 2, "", 3, 4, topic_id=b"t" * 16), 4)[:2] == b"\x00\x01"
     assert values.offset_value(OffsetAndMetadata(1, 2, "", 3, 4))[:2] == b"\x00\x01"
 
 
