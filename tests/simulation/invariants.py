@@ -8,6 +8,7 @@ from enum import Enum, unique
 @unique
 class Invariant(Enum):
     DURABILITY = "a committed record stays at its offset"
+    COMPLETE_ISR = "each member of the ISR has all committed records"
     MACHINE_COPIES = "a record that was acknowledged with acks=all is on min.insync.replicas machines"
     IDEMPOTENCE = "a producer's records are stored once and in order, and its retries are accepted"
     PLANNED_CHANGES = "a planned change of leader loses and repeats no record, and pauses writes only within its bound"

@@ -24,8 +24,6 @@ class MutantSurvived(AssertionError):
 class Mutant:
     plant: Plant
     invariant: Invariant
-    seed: int | None = None
-    """A seed that has caught it. `find` tries it first, and searches only if the product has changed that run."""
 
     def find(self, simulate: Callable[[int], object], seeds: Iterable[int]) -> tuple[int, InvariantBroken]:
         """The first seed that violates the invariant; one that violates another first does not count.
@@ -35,7 +33,7 @@ class Mutant:
         others: dict[int, str] = {}
         with _WatchedPatch.context() as patch:
             self.plant(patch)
-            for seed in sorted(seeds, key=lambda seed: seed != self.seed):
+            for seed in seeds:
                 try:
                     simulate(seed)
                 except InvariantBroken as violation:
@@ -51,9 +49,9 @@ class Mutant:
 class Mutations(dict[str, Mutant]):
     """By the name of the function that plants the bug; `add(invariant)` decorates such a function."""
 
-    def add(self, invariant: Invariant, seed: int | None = None) -> Callable[[Plant], Plant]:
+    def add(self, invariant: Invariant) -> Callable[[Plant], Plant]:
         def register(plant: Plant) -> Plant:
-            self[plant.__name__] = Mutant(plant, invariant, seed)
+            self[plant.__name__] = Mutant(plant, invariant)
             return plant
 
         return register

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -22,19 +21,6 @@ def test_another_invariant_does_not_count():
     assert MUTANT.find(simulate, range(4))[0] == 2
     with pytest.raises(MutantSurvived, match=r"DURABILITY.*RESTART"):
         MUTANT.find(simulate, range(2))
-
-
-@pytest.mark.parametrize(("stored", "expected"), [(3, [3]), (1, [1, 0, 2, 3])])
-def test_the_stored_seed_is_tried_before_the_search(stored, expected):
-    tried = []
-
-    def simulate(seed):
-        tried.append(seed)
-        if seed == 3:
-            raise InvariantBroken(Invariant.DURABILITY, "detail")
-
-    assert replace(MUTANT, seed=stored).find(simulate, range(5))[0] == 3
-    assert tried == expected
 
 
 @pytest.mark.parametrize("kind", [AssertionError, KeyError])

@@ -41,7 +41,7 @@ def test_a_file_selects_its_tests(name, expected):
     [
         ("network/tls/stores.py", "tests/unit/network"),
         ("broker/console/gone.py", "tests/unit/broker/console"),
-        ("tests/simulation/test_replicas.py", "tests/simulation/test_replicas.py"),
+        ("tests/simulation/test_planted.py", "tests/simulation/test_planted.py"),
         ("README.md", "tests/cluster/test_readme.py"),
         ("CONTRIBUTING.md", "tests/site"),
         ("odradek/_chaos/gone.py", "tests/cluster/test_chaos_options.py"),

@@ -108,6 +108,7 @@ class SimBroker:
         self.failed: Exception | None = None
         self.hangs = 0
         """How many hangs its disks have now."""
+        self.power_cuts = 0
 
     @property
     def up(self) -> bool:
@@ -195,6 +196,7 @@ class SimBroker:
 
     def lose_power(self) -> None:
         self.kill()
+        self.power_cuts += 1
         self.cluster.disk.lose(self.directory)
 
 

@@ -35,12 +35,16 @@ def script(function):
 
 
 def play(name, seed, directory):
+    play_script(SCRIPTS[name], seed, directory)
+
+
+def play_script(steps, seed, directory):
     import_tiering()
     disabled = logging.root.manager.disable
     logging.disable(logging.CRITICAL)
     try:
         with Cluster(seed, directory, 4, CONFIG) as cluster:
-            SCRIPTS[name](Site(cluster, cluster.patch))
+            steps(Site(cluster, cluster.patch))
     finally:
         logging.disable(disabled)
 

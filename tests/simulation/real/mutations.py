@@ -1,9 +1,8 @@
 """Faults planted in whole brokers: each breaks one promise, and clients' histories have to show it.
 
-Those of the controller and of the replicas by themselves are planted here, too (`tests/simulation/mutations.py` and
-`replica_mutations.py`); those in groups of the consumer protocol are in `consumer_mutations.py`, those in
-share groups in `share_mutations.py`, those that need churn in `churn_mutations.py`, and those in reading ahead in
-`ahead_mutations.py`.
+Those in groups of the consumer protocol are in `consumer_mutations.py`, those in share groups in `share_mutations.py`,
+those that need churn in `churn_mutations.py`, and those in reading ahead in `ahead_mutations.py`. Scripts catch those
+of the controller and of replication (`failover_mutants.py`).
 """
 
 from __future__ import annotations
@@ -15,14 +14,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from odradek.broker.api import update_metadata
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.coordinator.internal_topic import InternalTopic
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.offsets.group_offsets import GroupOffsets
 from odradek.broker.groups.records import loader
 from odradek.broker.groups.records.writer import GroupWriter
-from odradek.broker.replication import become_leader_or_follower
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.waiting._reader import Subscription
 from odradek.broker.requests._offset_commit.decisions import Decision
@@ -42,8 +39,6 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import ProducerAppendInfo, ProducerStateEntry
 from odradek.log.producers.producer_state import ProducerStateManager
 from odradek.network.protocol.errors import ErrorCode
-from tests.simulation import mutations as of_controllers
-from tests.simulation import replica_mutations as of_replicas
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.planted import Mutant, MutantSurvived, Patch, Plant
 from tests.simulation.real import ahead_mutations as of_ahead
@@ -190,12 +185,6 @@ def acks_all_waits_for_nobody(patch: Patch) -> None:
     patch.setattr(Partition, "has_enough_replicas", enough)
 
 
-@mutation(Invariant.CONTROLLER_FENCING)
-def brokers_obey_old_controllers(patch: Patch) -> None:
-    for module in (become_leader_or_follower, update_metadata):
-        patch.setattr(module, "is_of_older_controller", lambda request, known_epoch: False)
-
-
 @mutation(Invariant.HIGH_WATERMARK)
 def leaders_answer_in_any_epoch(patch: Patch) -> None:
     """One that was replaced and does not know it serves those that do."""
@@ -315,49 +304,11 @@ def generations_are_not_stored(patch: Patch) -> None:
     patch.setattr(GroupWriter, "store_group", lambda self, group, assignment, on_done: on_done(ErrorCode.NONE))
 
 
-OF_THE_MODEL = (
-    "brokers_obey_old_controllers_and_epochs",
-    "high_watermark_forgets_the_pending_isr",
-    "high_watermark_is_the_leaders_log_end",
-    "a_lagging_follower_joins_the_isr",
-    "a_diverging_fetch_counts_as_progress",
-    "an_old_leader_serves_fetches_of_newer_epochs",
-    "leaders_forget_that_they_were_replaced",
-)
-"""Planted in `BrokerModel`, which no whole broker has; each has its like here."""
-
-
-IN_WHOLE_BROKERS = {
-    "election_ignores_the_isr": Invariant.CLEAN_ELECTION,
-    "preferred_election_ignores_the_isr": Invariant.CLEAN_ELECTION,
-    "the_last_isr_member_is_removed": Invariant.CLEAN_ELECTION,
-    "controlled_shutdown_keeps_the_leaver_in_the_isr": Invariant.CLEAN_ELECTION,
-    "elections_do_not_raise_the_leader_epoch": Invariant.LEADER_EPOCH,
-    "reassignment_does_not_wait_for_the_isr": Invariant.REASSIGNMENT,
-    "dead_replicas_stay_in_the_isr": Invariant.ISR_DEPARTURE,
-    "a_follower_takes_the_high_watermark_for_its_own": Invariant.CLEAN_ELECTION,
-}
-"""Mutants of the smaller simulators that a different check catches here."""
-
-
-def _add_others() -> None:
-    for module in (of_consumers, of_controllers, of_replicas):
-        for name, mutant in module.MUTATIONS.items():
-            if name not in OF_THE_MODEL:
-                MUTATIONS[name] = Mutant(mutant.plant, IN_WHOLE_BROKERS.get(name, mutant.invariant)), THREE_BROKERS
-    MUTATIONS.update({name: (mutant, SHARE_GROUPS) for name, mutant in of_shares.MUTATIONS.items()})
-    MUTATIONS.update({name: (mutant, CHURN) for name, mutant in of_churn.MUTATIONS.items()})
-    MUTATIONS.update({name: (mutant, AHEAD) for name, mutant in of_ahead.MUTATIONS.items()})
-
-
-_add_others()
-
+for _module, _plan in ((of_consumers, THREE_BROKERS), (of_shares, SHARE_GROUPS), (of_churn, CHURN), (of_ahead, AHEAD)):
+    MUTATIONS.update({name: (mutant, _plan) for name, mutant in _module.MUTATIONS.items()})
 
 RARE = {
-    "a_member_that_is_proposed_does_not_count_yet": "late answer",
-    "a_follower_that_lags_may_join": "follower returns",
     "what_was_not_acknowledged_is_told_the_second_time": "coordinator alone",
-    "a_follower_takes_the_high_watermark_for_its_own": "one after the other",
     "accepts_are_confirmed_before_they_are_stored": "all behind",
     "share_state_is_confirmed_before_it_is_replicated": "all behind",
     "deposed_leaders_may_write_share_state": "deposed leader",

@@ -37,6 +37,7 @@ from tests.simulation.real.members import Member, Offsets
 from tests.simulation.real.producers import LastStableOffset, Producer, Transactions, WideProducer
 from tests.simulation.real.readers import LastReader, Reader
 from tests.simulation.real.replay import Replays
+from tests.simulation.real.replicas import Replicas
 from tests.simulation.real.subscriptions import Subscriptions
 from tests.simulation.real.tables import TABLE, LastTableReader, TableHistory, TableReader, TableWriter, compare_tables
 from tests.simulation.real.trimming import TRIMMED, Trimmer
@@ -160,6 +161,9 @@ class Run:
         cluster.runtime.watchers.append(Absences(cluster, self.znodes, self.history).check)
         cluster.runtime.watchers.append(KeptDecisions(cluster, self.history).check)
         cluster.runtime.watchers.append(Subscriptions(cluster, self.history).check)
+        self.replicas = Replicas(cluster, self.znodes, self.history)
+        if not self.plan.has_losses:
+            cluster.runtime.watchers.append(self.replicas.check)
         cluster.net.taps.append(KnownTopics(cluster, self.znodes, self.history))
         self.replays = Replays(cluster, self.history, CHURN_REPLAY_MS if self.plan.has_churn else REPLAY_MS)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config
@@ -329,6 +333,7 @@ class Run:
         self.history.check_end(PARTITIONS)
         if self.shares is not None:
             self.shares.finish(lambda where: max(log.log_end_offset for log in self._logs(*where)), REST_MS)
+        self._await("replicas", lambda: self.replicas.unrest() is None, self.replicas.unrest)
         self.znodes.check_end()
         self._compare_replicas()
         if self.plan.has_replays:

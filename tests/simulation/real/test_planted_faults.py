@@ -1,7 +1,7 @@
 """Faults planted in whole brokers are found within the seeds that are stated here.
 
-`python -m tests.simulation.real.mutations` tries all of them, those of the controller and of the replicas included, on
-as many seeds as it is given; here are some of each kind, those that take the fewest.
+`python -m tests.simulation.real.mutations` tries all of them on as many seeds as it is given; here are some of each
+kind, those that take the fewest.
 """
 
 from __future__ import annotations
@@ -29,7 +29,6 @@ FOUND_SOON = (
     "aborted_transactions_are_not_named",
     "an_abort_commits",
     "acks_all_waits_for_nobody",
-    "election_ignores_the_isr",
     "recovery_forgets_the_producers",
     "names_are_not_synced",
     "the_newest_record_of_a_key_goes_too",
