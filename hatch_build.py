@@ -23,6 +23,10 @@ from packaging.tags import platform_tags
 SOURCE = "log/records/_walk.c"
 MODULE = "log/records/_walk.abi3.so"
 _RE2_PLATFORMS = r"(manylinux_2_28|macosx_13_0)_(x86_64|aarch64|arm64)"
+_NO_LINKS = (
+    "An editable install of Odradek needs a clone with symbolic links, and this copy has none. "
+    "Install it without --editable, or clone it with `git clone -c core.symlinks=true`."
+)
 
 
 def compile_walk(source: Path, target: Path) -> str | None:
@@ -50,6 +54,8 @@ def has_re2_wheel(platforms: Iterable[str], *, is_free_threaded: bool) -> bool:
 
 class WalkHook(BuildHookInterface):  # type: ignore[type-arg]
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        if version == "editable" and not Path(self.root, ".editable", "odradek", "log").is_dir():
+            self.app.abort(_NO_LINKS)
         if has_re2_wheel(platform_tags(), is_free_threaded=bool(sysconfig.get_config_var("Py_GIL_DISABLED"))):
             build_data["dependencies"] += self.metadata.core.optional_dependencies["regex"]
         self._scratch = tempfile.TemporaryDirectory()

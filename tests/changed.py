@@ -81,7 +81,7 @@ LONG_SUITES = {
     "odradek/cli/_kafka_tools/": "container",
     "compose.yaml .dockerignore docker/ docs/start/compose.md": "first-hour",
     "README.md docs/ docker/monitoring/": "operations site",
-    "pyproject.toml hatch_build.py tests/constraints.txt": "dependencies installation",
+    "pyproject.toml hatch_build.py .editable tests/constraints.txt": "dependencies installation",
     "benchmarks/": "benchmarks commands",
     "tests/campaign/ tests/differential/ tests/fuzz/ tests/peers/ tests/simulation/ tests/soak/ tests/spark/":
         "commands",

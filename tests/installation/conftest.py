@@ -1,6 +1,6 @@
 import pytest
 
-from tests.installation.environments import Environment, build, git_url
+from tests.installation.environments import Environment, build, repository
 from tests.support.prerequisites import require
 
 
@@ -9,12 +9,34 @@ def wheel(tmp_path_factory):
     return build(tmp_path_factory.mktemp("wheel"), "wheel")
 
 
-@pytest.fixture(scope="session", params=["wheel", pytest.param("git", marks=pytest.mark.system)])
-def requirement(request, tmp_path_factory):
+@pytest.fixture(scope="session")
+def sdist(tmp_path_factory):
+    return build(tmp_path_factory.mktemp("sdist"), "sdist")
+
+
+@pytest.fixture(scope="session")
+def clone(tmp_path_factory):
+    """Tests must not change it."""
+    return repository(tmp_path_factory.mktemp("clone"), require("git"))
+
+
+@pytest.fixture(scope="session")
+def git_url(clone):
+    return f"git+{clone.as_uri()}"
+
+
+@pytest.fixture(scope="session")
+def editable(clone):
+    return f"--editable={clone}"
+
+
+@pytest.fixture(
+    scope="session",
+    params=["wheel", *(pytest.param(name, marks=pytest.mark.system) for name in ("git_url", "editable"))],
+)
+def requirement(request):
     """What a user hands to pip."""
-    if request.param == "wheel":
-        return request.getfixturevalue("wheel")
-    return git_url(tmp_path_factory.mktemp("repository"), require("git"))
+    return request.getfixturevalue(request.param)
 
 
 @pytest.fixture

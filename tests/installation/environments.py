@@ -48,17 +48,21 @@ def build(directory, target, source=ROOT):
     return built
 
 
-def git_url(directory, git):
-    """A repository of the working tree, so that changes are tested before they are committed."""
+def repository(directory, git):
+    """A repository of the working tree, so that changes are tested before they are committed.
+
+    Of the tests and the manual it has one file each.
+    """
     listing = [git, "ls-files", "-z", "--cached", "--others", "--exclude-standard", ":!tests", ":!docs"]
-    for name in subprocess.check_output(listing, cwd=ROOT, text=True).split("\0")[:-1]:
+    names = subprocess.check_output(listing, cwd=ROOT, text=True).split("\0")[:-1]
+    for name in (*names, "tests/__init__.py", "docs/hooks.py"):
         if os.path.lexists(ROOT / name):
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / name, directory / name, follow_symlinks=False)
     author = ["-c", "user.name=odradek", "-c", "user.email=odradek@localhost", "-c", "commit.gpgsign=false"]
     for arguments in (["init", "-q"], ["add", "."], [*author, "commit", "-qm", "Working tree"]):
         subprocess.run([git, *arguments], cwd=directory, check=True, timeout=120)
-    return f"git+{directory.as_uri()}"
+    return directory
 
 
 class Environment:

@@ -69,11 +69,9 @@ def test_a_broker_without_the_module_logs_one_line(unpacked, environment, monkey
     assert "install a C compiler" in line
 
 
-def test_an_editable_install_builds_in_place_and_keeps_no_stale_module(unpacked, environment, tmp_path, monkeypatch):
+def test_an_editable_install_builds_in_place_and_keeps_no_stale_module(clone, environment, tmp_path, monkeypatch):
     require_compiler()
-    source = shutil.copytree(unpacked, tmp_path / "checkout")
-    for folder in ("log", "timer"):
-        (source / "odradek" / folder).symlink_to(f"../{folder}")
+    source = shutil.copytree(clone, tmp_path / "checkout", symlinks=True)
     environment.install("--editable", source)
     assert environment.evaluate(WALK) == IN_C
     monkeypatch.setenv("CC", "false")

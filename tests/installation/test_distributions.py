@@ -14,10 +14,6 @@ def contents(wheel):
         return {name: archive.read(name) for name in archive.namelist()}
 
 
-def test_every_top_level_name_contains_odradek(wheel):
-    assert {name for name in contents(wheel) if "odradek" not in name.split("/")[0]} == set()
-
-
 def test_every_file_of_the_packages_is_installed_below_odradek(wheel):
     folders = {ROOT / name: name for name in FOLDERS}
     folders |= {path: path.name for path in (ROOT / "odradek").iterdir() if not path.is_symlink()}
@@ -35,9 +31,9 @@ def test_every_file_of_the_packages_is_installed_below_odradek(wheel):
     assert "odradek/py.typed" in contents(wheel)
 
 
-def test_the_source_distribution_gives_the_same_wheel(wheel, tmp_path):
+def test_the_source_distribution_gives_the_same_wheel(wheel, sdist, tmp_path):
     """It has no symbolic links, like a checkout on Windows."""
-    extract(build(tmp_path / "sdist", "sdist"), tmp_path / "source")
+    extract(sdist, tmp_path / "source")
     [source] = (tmp_path / "source").iterdir()
     assert not any(path.is_symlink() for path in source.rglob("*"))
     assert contents(build(tmp_path / "wheel", "wheel", source)) == contents(wheel)

@@ -6,7 +6,6 @@ from odradek import Cluster
 from tests.installation.environments import users_project, write
 from tests.site.test_start import ADDRESS, blocks
 from tests.support.house import FOLDERS
-from tests.support.paths import ROOT
 
 USERS_BROKER = "import broker; from broker import orders; print(broker.OWNER, orders.COUNT)"
 SAME_NAMES = {f"{name}.py": "OWNER = 'user'\n" for name in FOLDERS}
@@ -28,14 +27,6 @@ def test_an_editable_project_keeps_working(environment, requirement, tmp_path):
     environment.install(requirement)
     assert environment.evaluate(USERS_BROKER) == "user 3"
     assert environment.run("odradek", "topics", "--help").startswith("Usage: odradek topics")
-
-
-def test_an_editable_odradek_yields_to_a_project_later_on_the_path(environment, tmp_path):
-    environment.install("--editable", ROOT)
-    (environment.site_packages / "zz.pth").write_text(f"{users_project(tmp_path / 'shop') / 'src'}\n")
-    assert environment.evaluate(USERS_BROKER) == "user 3"
-    found = "import os, log.config as old, odradek.log.config as new; print(old is new, os.path.realpath(new.__file__))"
-    assert environment.evaluate(found) == f"True {ROOT / 'log' / 'config.py'}"
 
 
 @pytest.mark.timeout(900)

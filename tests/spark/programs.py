@@ -8,6 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from odradek.spark_jobs.package import python_with_folder
 from tests.spark.standalone import INSTALLED, SMALL_JVM
 from tests.support.cluster import python_environment
 from tests.support.polling import eventually
@@ -40,6 +41,7 @@ def running(directory, kind, options, launcher=PYTHON, source=None):
     (scratch := directory / "tmp").mkdir(exist_ok=True)
     environment = {**os.environ, **python_environment(), "TMPDIR": str(scratch), "SPARK_LOCAL_DIRS": str(scratch)}
     environment |= {"SPARK_HOME": str(INSTALLED), "PYSPARK_PYTHON": sys.executable}
+    environment["WORKERS_PYTHON"] = python_with_folder(sys.executable)
     environment |= {} if source is None else {"PYTHONPATH": str(source)}
     with (directory / "log").open("w") as log:
         process = subprocess.Popen(

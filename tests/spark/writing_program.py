@@ -11,11 +11,10 @@ from pathlib import Path
 
 from pyspark.sql import SparkSession
 
-from odradek.spark_jobs.package import python_with_folder
 from odradek.spark_jobs.source import register
 
 directory, kind, options = Path(sys.argv[1]), sys.argv[2], json.loads(sys.argv[3])
-os.environ["PYSPARK_PYTHON"] = python_with_folder(sys.executable)
+os.environ["PYSPARK_PYTHON"] = os.environ["WORKERS_PYTHON"]
 settings = {
     "spark.ui.enabled": "false",
     "spark.ui.showConsoleProgress": "false",

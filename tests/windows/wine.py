@@ -9,7 +9,7 @@ from subprocess import PIPE, STDOUT
 
 from packaging.requirements import Requirement
 
-from tests.installation.environments import git_url
+from tests.installation.environments import repository
 
 PYTHON = "3.11"
 """From 3.12 on, `venv` makes a call that ends the process under Wine 8."""
@@ -64,9 +64,9 @@ class Wine:
 
     def _build(self, base):
         """From a clone as Git for Windows makes it: without symbolic links, and with CRLF."""
-        url = git_url(self.directory / "repository", "git").removeprefix("git+")
+        source = repository(self.directory / "repository", "git")
         options = ["-c", "core.symlinks=false", "-c", "core.autocrlf=true"]
-        subprocess.run(["git", "clone", "-q", *options, url, self.drive / "clone"], check=True)
+        subprocess.run(["git", "clone", "-q", *options, source, self.drive / "clone"], check=True)
         _install(base, ["pip", "hatchling"])
         self.check(self._base, "-m", "pip", "wheel", "--no-index", "--no-deps", "--no-build-isolation", "C:\\clone")
         [wheel] = self.drive.glob("*.whl")
