@@ -29,7 +29,7 @@ from benchmarks.machine_load import LoadMeter
 from benchmarks.rounds import Comparison, Conditions, Found, report
 from benchmarks.targets import start_zookeeper
 from benchmarks.warm_up import Limits
-from odradek.dev.cluster import _QUICK_RESTARTS
+from odradek.dev.cluster import QUICK_RESTARTS
 from odradek.dev.polling import wait_until
 from tests.clients.group_harness import TIMEOUT_S, MemberProcess, Members, names
 from tests.support.cluster import CLOCK, KAFKA4
@@ -98,7 +98,7 @@ def _start(stack: ExitStack, target: str) -> str:
     else:
         zookeeper = start_zookeeper(directory)
         stack.callback(zookeeper.stop)
-        settings = KAFKA4 | _QUICK_RESTARTS if target == "odradek" else {}
+        settings = KAFKA4 | QUICK_RESTARTS if target == "odradek" else {}
         cluster = comparable_cluster(["odradek" if settings else "kafka"], directory, zookeeper.connect, settings)
     stack.callback(cluster.kill)
     cluster.start()

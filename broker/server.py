@@ -409,11 +409,11 @@ class BrokerServer:
         """Where clients reach this broker; nothing before it serves them."""
         return self.broker_info.endpoints if self.state is BrokerState.RUNNING else ()
 
-    def _active_faults(self) -> list[str] | None:
+    def active_faults(self) -> list[str] | None:
         """For the console. Only the brokers of development clusters have any."""
         return None
 
-    def _fault_changes(self) -> dict[str, Callable[..., object]]:
+    def fault_changes(self) -> dict[str, Callable[..., object]]:
         """Likewise: the console's changes of faults, by name."""
         return {}
 

@@ -9,7 +9,7 @@ from typing import Protocol
 from odradek.controller._eligibility import Ballot, Verdict, barred_of, with_eligibility
 from odradek.controller._quorum import Machines, default_min_isr, machines_of, settled_machines, spare
 from odradek.controller.zk._registrations import LogEnd, Registration
-from odradek.controller.zk.payloads import NO_LEADER, PartitionState, ReplicaAssignment, _Eligibility
+from odradek.controller.zk.payloads import NO_LEADER, Eligibility, PartitionState, ReplicaAssignment
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Doubt, Report
 
@@ -142,7 +142,7 @@ class Ballots:
                 before, after, replicas, min_isr, self.machines(self._cluster.assignment(partition))
             )
         elif before.eligibility.is_stored or not after.eligibility.is_empty:
-            after = replace(after, _eligibility=_Eligibility(is_stored=before.eligibility.is_stored))
+            after = replace(after, _eligibility=Eligibility(is_stored=before.eligibility.is_stored))
         return replace(after, controller_epoch=self._cluster.epoch)
 
     def come_back(self, wait: Verdict | None) -> None:

@@ -43,7 +43,7 @@ def take_offline(
     with core.batch.outbox.gathering():
         while portion := portions.take():
             before = {each: context.leadership.get(each) for each in portion}
-            core.partitions._elect_waiting(portion)
+            core.partitions.elect_waiting(portion)
             elected = {each for each, state in before.items() if context.leadership.get(each) != state}
             leaving = [replica for each in portion for replica in gone_of.get(each, ())]
             core.replicas.change(leaving, ReplicaStatus.OFFLINE, _elected=elected)

@@ -30,7 +30,7 @@ from functools import cached_property
 
 from odradek.controller._quorum import Machines, spanned, spare
 from odradek.controller.zk._registrations import LogEnd
-from odradek.controller.zk.payloads import NO_LEADER, PartitionState, _Eligibility
+from odradek.controller.zk.payloads import NO_LEADER, Eligibility, PartitionState
 from odradek.network.protocol._replica_tags import Doubt, History, Report
 
 BRIEF_WAIT_MS = 10_000
@@ -65,7 +65,7 @@ def with_eligibility(
         unclean_epoch = forked_epoch = -1  # no replica has records of the abandoned history any more
     is_restored = known.is_restored and after.leader == NO_LEADER
     deleted = after.eligibility.deleted if before.leader == NO_LEADER else ()
-    found = _Eligibility(
+    found = Eligibility(
         eligible, unclean_epoch, known.is_stored, is_restored, is_restored and known.is_declared, forked_epoch, deleted
     )
     return after if found == after.eligibility else replace(after, _eligibility=found)

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from odradek.controller._stalls import succeeded
 from odradek.controller.core import ControllerCore
 from odradek.controller.leader_election_rules import Election
-from odradek.controller.partition_state_machine import _one_by_one
+from odradek.controller.partition_state_machine import one_by_one
 from odradek.controller.states import PartitionStatus
 from odradek.controller.zk.payloads import PartitionState
 from odradek.log.topic_partition import TopicPartition
@@ -32,4 +32,4 @@ def take_handovers(core: ControllerCore, broker: int, handovers: Iterable[Handov
 
     if granted := [each for each in wishes if elect(each, context.leadership.get(each)).state is not None]:
         logger.warning("Moving the leadership of %s from broker %d: its disk is full", list(map(str, granted)), broker)
-        core.partitions.change(granted, PartitionStatus.ONLINE, _one_by_one(elect))
+        core.partitions.change(granted, PartitionStatus.ONLINE, one_by_one(elect))

@@ -10,7 +10,7 @@ from odradek.controller._restores import void_reported
 from odradek.controller._stalls import take_stalls
 from odradek.controller.core import ControllerCore
 from odradek.controller.leader_election_rules import Election
-from odradek.controller.partition_state_machine import _one_by_one
+from odradek.controller.partition_state_machine import one_by_one
 from odradek.controller.reassignment import Reassignment
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState
@@ -59,7 +59,7 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
 
 def elect_waiting(core: ControllerCore, reassignment: Reassignment, changed: list[TopicPartition]) -> None:
     """Elect leaders where these partitions can have one now, and tell the brokers what the others wait for."""
-    results = core.partitions._elect_waiting(changed)
+    results = core.partitions.elect_waiting(changed)
     elected = {partition for partition, result in results.items() if isinstance(result, PartitionState)}
     if unchanged := [partition for partition in changed if partition not in elected]:
         core.send_update_metadata(unchanged)
@@ -90,7 +90,7 @@ def _raise_epochs(core: ControllerCore, broker: int, wishes: list[EpochWish]) ->
         return Election(replace(state, leader_epoch=wanted), tuple(sorted(context.online_replicas(partition))))
 
     granted = [each for each in by_partition if is_granted(each, context.leadership.get(each))]
-    core.partitions.change(granted, PartitionStatus.ONLINE, _one_by_one(elect))
+    core.partitions.change(granted, PartitionStatus.ONLINE, one_by_one(elect))
 
 
 def _to_remove(

@@ -14,7 +14,7 @@ from typing import Final
 from odradek.controller.context import ControllerContext
 from odradek.controller.core import ControllerCore
 from odradek.controller.leader_election_rules import Election
-from odradek.controller.partition_state_machine import _one_by_one
+from odradek.controller.partition_state_machine import one_by_one
 from odradek.controller.states import PartitionStatus
 from odradek.controller.zk.payloads import PartitionState
 from odradek.log.topic_partition import TopicPartition
@@ -66,5 +66,5 @@ def take_stalls(core: ControllerCore, broker: int, stalled: Collection[TopicPart
     if led or followed:
         names = [str(each) for each in (*led, *followed)]
         logger.warning("Removing replica %d from the ISR of %s: its log directory is stalled", broker, names)
-    core.partitions.change(led, PartitionStatus.ONLINE, _one_by_one(hand_over))
+    core.partitions.change(led, PartitionStatus.ONLINE, one_by_one(hand_over))
     return followed

@@ -104,7 +104,7 @@ class Controller(ControllerRequests):
         self._on_new_broker_epoch = on_new_broker_epoch
         self._events = ControllerEventManager(clock, self._event_failed, metrics, zk.session.waited_ns, workers)
         wait_ms = config.odradek_election_wait_ms
-        timing = Timing(clock.monotonic_ms, clock.wall_ms, self._elect_in, wait_ms, self._events._call_in)
+        timing = Timing(clock.monotonic_ms, clock.wall_ms, self._elect_in, wait_ms, self._events.call_in)
         self.context = context = ControllerContext(timing)
         batch = RequestBatch(
             config,
@@ -299,7 +299,7 @@ class Controller(ControllerRequests):
 
     def _deletion_requested(self) -> None:
         self._topics.deletion_requested(self._deletion)
-        self._reassignment._end_deleted()
+        self._reassignment.end_deleted()
 
     @property
     def _child_handlers(self) -> list[ChildHandler]:

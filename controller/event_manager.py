@@ -181,7 +181,7 @@ class ControllerEventManager:
             raise RuntimeError("the event thread cannot wait for itself")
         event.started.wait()
 
-    def _call_in(self, delay_ms: int, call: Callable[[], None]) -> None:
+    def call_in(self, delay_ms: int, call: Callable[[], None]) -> None:
         """For the event thread, which makes the call between two events. A scheduler may be waiting for disks."""
         insort(self._calls, (self._clock.monotonic_ms() + delay_ms, call), key=itemgetter(0))
 

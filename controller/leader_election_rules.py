@@ -20,7 +20,7 @@ class Election:
     state: PartitionState | None
     recipients: tuple[int, ...] = ()
     unclean: bool = False
-    _is_by_reports: bool = False
+    is_by_reports: bool = False
 
 
 def elect_offline(
@@ -46,7 +46,7 @@ def elect_offline(
     return Election(_elected_uncleanly(state, live[0], record_recovery), live, unclean=True)
 
 
-def _elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool, record_recovery: bool) -> Election:
+def elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool, record_recovery: bool) -> Election:
     """For a partition without a leader, whose replicas report on their logs: see `_eligibility`.
 
     An unclean election takes the best of the online replicas. Only a forced one does not wait for their reports.
@@ -59,20 +59,20 @@ def _elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool,
         return Election(None)
     if (choice := ballot.choice).leader != NO_LEADER:
         elected = _elected(state, choice.leader, choice.isr)
-        return Election(_with_new_history(elected) if choice.ends_dispute else elected, live, _is_by_reports=True)
+        return Election(_with_new_history(elected) if choice.ends_dispute else elected, live, is_by_reports=True)
     leader = ballot.fallback(is_forced=is_forced)
     if leader == NO_LEADER:
         return Election(None)
     elected = _with_new_history(_elected_uncleanly(state, leader, record_recovery))
-    return Election(elected, live, unclean=True, _is_by_reports=True)
+    return Election(elected, live, unclean=True, is_by_reports=True)
 
 
-def _elect_empty(state: PartitionState, online: Collection[int], *, record_recovery: bool) -> Election:
+def elect_empty(state: PartitionState, online: Collection[int], *, record_recovery: bool) -> Election:
     """The unclean election of a replica that lacks the partition's only copy, and is all of its ISR."""
     if (leader := state.isr[0]) not in online:
         return Election(None)
     elected = _with_new_history(_elected_uncleanly(state, leader, record_recovery))
-    return Election(elected, tuple(sorted(online)), unclean=True, _is_by_reports=True)
+    return Election(elected, tuple(sorted(online)), unclean=True, is_by_reports=True)
 
 
 def elect_for_reassignment(assignment: ReplicaAssignment, state: PartitionState, online: Collection[int]) -> Election:

@@ -15,8 +15,8 @@ from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
 from odradek.controller.leader_election_rules import (
     Election,
-    _elect_by_reports,
-    _elect_empty,
+    elect_by_reports,
+    elect_empty,
     elect_for_controlled_shutdown,
     elect_for_reassignment,
     elect_offline,
@@ -41,7 +41,7 @@ Rule = Callable[[dict[TopicPartition, PartitionState]], dict[TopicPartition, "El
 Results = dict[TopicPartition, "PartitionState | Exception"]
 
 
-def _one_by_one(elect: Callable[[TopicPartition, PartitionState], Election]) -> Rule:
+def one_by_one(elect: Callable[[TopicPartition, PartitionState], Election]) -> Rule:
     """The rule of an election that looks at one partition at a time."""
     return lambda states: {partition: elect(partition, state) for partition, state in states.items()}
 
@@ -84,9 +84,9 @@ class PartitionStateMachine:
 
     def trigger_online(self, topic: str | None = None) -> Results:
         """Try to elect leaders for all New and Offline partitions (of one topic) that are not being deleted."""
-        return self._elect_waiting(item for item in self._context.without_leader if topic in (None, item.topic))
+        return self.elect_waiting(item for item in self._context.without_leader if topic in (None, item.topic))
 
-    def _elect_waiting(self, partitions: Iterable[TopicPartition]) -> Results:
+    def elect_waiting(self, partitions: Iterable[TopicPartition]) -> Results:
         context = self._context
         waiting = sorted(
             item
@@ -137,9 +137,9 @@ class PartitionStateMachine:
                 elif item in missing and not allowed:
                     outcomes[item] = Election(None)
                 elif item in missing and item not in ballots:
-                    outcomes[item] = _elect_empty(state, online[item], record_recovery=recovery)
+                    outcomes[item] = elect_empty(state, online[item], record_recovery=recovery)
                 elif item in ballots:
-                    outcomes[item] = _elect_by_reports(
+                    outcomes[item] = elect_by_reports(
                         ballots[item], unclean_allowed=allowed, is_forced=force_unclean, record_recovery=recovery
                     )
                 else:
@@ -177,7 +177,7 @@ class PartitionStateMachine:
 
     def _among_online_replicas(self, elect: Callable[..., Election]) -> Rule:
         context = self._context
-        return _one_by_one(lambda item, state: elect(context.assignment(item), state, context.online_replicas(item)))
+        return one_by_one(lambda item, state: elect(context.assignment(item), state, context.online_replicas(item)))
 
     def controlled_shutdown_rule(self) -> Rule:
         return self.handover_rule(self._context.shutting_down)
@@ -189,7 +189,7 @@ class PartitionStateMachine:
             online = self._context.online_replicas(partition, or_shutting_down=True)
             return elect_for_controlled_shutdown(self._context.assignment(partition), state, online, leaving)
 
-        return _one_by_one(elect)
+        return one_by_one(elect)
 
     def _unclean_allowed(
         self, partitions: Sequence[TopicPartition], force: bool
@@ -325,9 +325,9 @@ class PartitionStateMachine:
         for partition, outcome in elections.items():
             if isinstance(outcome, Exception):
                 results[partition] = outcome
-            elif self._lacks_only_copy(partition) and not outcome._is_by_reports:
+            elif self._lacks_only_copy(partition) and not outcome.is_by_reports:
                 results[partition] = StateChangeFailed(f"The only copy of {partition} is missing on its broker")
-            elif (ballot := context.ballots.of(partition, states[partition])) and not outcome._is_by_reports:
+            elif (ballot := context.ballots.of(partition, states[partition])) and not outcome.is_by_reports:
                 results[partition] = StateChangeFailed(
                     f"{partition} waits for replicas {list(ballot.verdict().awaited)}: no online replica is known to "
                     "have every acknowledged record"
@@ -363,8 +363,8 @@ class PartitionStateMachine:
         self._batch.add_leader_and_isr(
             election.recipients, partition, state, context.assignment(partition), is_new=False
         )
-        if election._is_by_reports:
-            self._batch._mark_chosen(partition, state)
+        if election.is_by_reports:
+            self._batch.mark_chosen(partition, state)
 
     def _current_states(
         self, partitions: Iterable[TopicPartition], failures: Results

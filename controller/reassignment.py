@@ -115,14 +115,14 @@ class Reassignment:
 
     def resume(self, wanted: Callable[[TopicPartition, ReplicaAssignment], bool]) -> None:
         """Go on with those running moves that `wanted` selects."""
-        self._end_deleted()
+        self.end_deleted()
         context = self._core.context
         moves = {partition: context.assignment(partition) for partition in sorted(context.reassigning)}
         self._advance(
             {partition: assignment for partition, assignment in moves.items() if wanted(partition, assignment)}
         )
 
-    def _end_deleted(self) -> None:
+    def end_deleted(self) -> None:
         """End the moves of topics that are queued for deletion, which then removes the old and the new replicas.
 
         Brokers stop serving such a topic with their next metadata of it, so its moves might never complete. Only a move

@@ -16,9 +16,9 @@ from odradek.controller.zk.payloads import (
     EPOCH_DURING_DELETE,
     LEADER_DURING_DELETE,
     NO_LEADER,
+    Eligibility,
     PartitionState,
     ReplicaAssignment,
-    _Eligibility,
 )
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Doubt, Guidance, Standing, tags_of
@@ -111,7 +111,7 @@ class RequestBatch:
         """A leader from a backup must not serve: the comparison that follows could discard what it has accepted."""
         return NO_LEADER if partition in self._context.unvoided else state.leader
 
-    def _mark_chosen(self, partition: TopicPartition, state: PartitionState) -> None:
+    def mark_chosen(self, partition: TopicPartition, state: PartitionState) -> None:
         """After `add_leader_and_isr`: the leader was elected by the reports, so it leads even if it is in doubt."""
         guidance = self._guidance_of(state, self._context.assignment(partition), is_guarded=True, is_chosen=True)
         self._leader_and_isr[state.leader][partition].unknown_tags = guidance
@@ -199,7 +199,7 @@ class RequestBatch:
 
 @lru_cache(maxsize=256)
 def _guidance(
-    eligibility: _Eligibility, is_guarded: bool, is_chosen: bool, machines: Machines | None, settled_machines: int
+    eligibility: Eligibility, is_guarded: bool, is_chosen: bool, machines: Machines | None, settled_machines: int
 ) -> dict[int, bytes] | None:
     """Shared between messages, like the lists below."""
     guidance = Guidance(

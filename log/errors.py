@@ -171,7 +171,7 @@ class NoDescriptorError(StorageError):
     """A file could not be opened for want of a descriptor. Nothing has changed, and the directory stays in use."""
 
 
-class _LostFileError(NoDescriptorError):
+class LostFileError(NoDescriptorError):
     """A file of a segment is gone, which the scrub will deal with. Callers treat it as the want of a descriptor."""
 
 

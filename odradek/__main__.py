@@ -38,13 +38,13 @@ def main() -> None:
 
     prepare_streams()
     if is_child and sys.argv[1:2] == ["_server-process"]:
-        from odradek.cli._services.server import _run_for_supervisor
+        from odradek.cli._services.server import run_for_supervisor
 
-        sys.exit(_run_for_supervisor(*sys.argv[2:]))
+        sys.exit(run_for_supervisor(*sys.argv[2:]))
     if is_child and sys.argv[1:2] == ["_dev-server"]:
-        from odradek.cli._services.server import _run_for_dev
+        from odradek.cli._services.server import run_for_dev
 
-        sys.exit(_run_for_dev(*sys.argv[2:]))
+        sys.exit(run_for_dev(*sys.argv[2:]))
     from odradek.cli.main import main as run
 
     run()

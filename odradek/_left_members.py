@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from odradek._calls import started
-from odradek.shared import _WorkersCluster
+from odradek.shared import WorkersCluster
 
 _MAX_LISTED = 5
 _HARM = "It keeps partitions from new members, and delays their rebalance unless it polls."
@@ -37,7 +37,7 @@ def describe(past: Past, began_ns: int) -> str:
 
 def _left_in(ask: started.Ask, past: Past, began_ns: int) -> Iterator[_Left]:
     """A member that is alone in its group is in nobody's way, and may be an application that a fixture has started."""
-    is_shared = isinstance(getattr(ask, "__self__", None), _WorkersCluster)
+    is_shared = isinstance(getattr(ask, "__self__", None), WorkersCluster)
     memberships = ask("memberships", since_ns=began_ns)
     joined_groups = {group for group, _, joined_ns in memberships if joined_ns >= began_ns}
     for group, member, joined_ns in memberships:

@@ -356,7 +356,7 @@ def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 
 
 def _session_cluster(config: pytest.Config, directory: Path, settings: Settings) -> SharedCluster:
-    from odradek.shared import SharedCluster, _WorkersCluster
+    from odradek.shared import SharedCluster, WorkersCluster
 
     name, kind = _name_of(settings), SharedCluster
     if (worker := getattr(config, "workerinput", None)) is not None:
@@ -364,7 +364,7 @@ def _session_cluster(config: pytest.Config, directory: Path, settings: Settings)
         if _option(config, "kafka_workers") == "separate" or _chaos_seeds(config):
             name += f"-{worker['workerid']}"
         elif worker["workercount"] > 1:
-            kind = _WorkersCluster
+            kind = WorkersCluster
     data = _option(config, "kafka_data_dir")
     return kind(
         directory,

@@ -108,7 +108,7 @@ def _private(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
 
 
-class _WorkersCluster(SharedCluster):
+class WorkersCluster(SharedCluster):
     def reset(self) -> None:
         """Refused, because it would remove the topics of tests that are running in other workers."""
         raise ClusterError(

@@ -11,7 +11,7 @@ from typing import Any
 
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import ClientSecurity
-from odradek.spark_jobs._settings.connection import ClientSettings, _resolved_security
+from odradek.spark_jobs._settings.connection import ClientSettings, resolved_security
 from odradek.timer.clock import Clock, SystemClock
 
 MAX_CLIENTS = 8
@@ -32,7 +32,7 @@ class KeptClients:
         self, settings: ClientSettings, servers: str, client_id: str, security: ClientSecurity, *more: Any
     ) -> Iterator[ClusterClient]:
         """A client as from `ClientSettings.open`, which knows no topic yet. It is closed if the block fails."""
-        key = os.getpid(), settings, servers, client_id, _resolved_security(security), more
+        key = os.getpid(), settings, servers, client_id, resolved_security(security), more
         now = self._clock.monotonic_ms()
         with self._lock:
             for each in [each for each, (_, opened) in self._idle.items() if now - opened >= MAX_AGE_MS]:

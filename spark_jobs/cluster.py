@@ -236,7 +236,7 @@ class ClusterMetadata:
 
 
 @contextlib.contextmanager
-def _of_task(options: ReadOptions) -> Iterator[ClusterMetadata]:
+def metadata_of_task(options: ReadOptions) -> Iterator[ClusterMetadata]:
     """Over the connections that this worker keeps between its tasks."""
     access = options.bootstrap_servers or required_bootstrap({}), options.client_id, options.security
     with clients.borrowed(options.client, *access, TOPIC_PATIENCE_MS, options.receive_buffer_bytes) as client:

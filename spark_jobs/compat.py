@@ -34,7 +34,7 @@ from pyspark.sql.datasource import InputPartition as InputPartition  # noqa: E40
 from pyspark.sql.datasource import WriterCommitMessage as WriterCommitMessage  # noqa: E402
 
 HAS_ADMISSION_CONTROL = VERSION >= (4, 2)
-_HAS_ARROW_FUNCTIONS = VERSION >= (4, 1)
+HAS_ARROW_FUNCTIONS = VERSION >= (4, 1)
 REPEATING_TRIGGER = "odradek.internal.repeating.trigger"
 """The option by which a checked start tells a source that its query does not end after one batch."""
 
@@ -84,7 +84,7 @@ def register_source(spark: Any, source: type[Any]) -> bool:
     return True
 
 
-def _arrow_type(kind: Any) -> Any:
+def arrow_type(kind: Any) -> Any:
     """The Arrow type of a Spark type, with timestamps in UTC."""
     from pyspark.sql.pandas.types import to_arrow_type
 
@@ -92,7 +92,7 @@ def _arrow_type(kind: Any) -> Any:
     return to_arrow_type(kind, **zone)
 
 
-def _simple_reader_class() -> type:
+def simple_reader_class() -> type:
     """Return the class of the stream readers whose rows Spark takes from the driver."""
     from pyspark.sql.datasource_internal import _SimpleStreamReaderWrapper
 

@@ -25,7 +25,7 @@ from odradek.spark_jobs.compat import ReadAllAvailable
 from odradek.spark_jobs.jobs.table import checkpoint_name
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.schemas._outages import open_for_query
-from odradek.spark_jobs.schemas.apply import _is_decimal
+from odradek.spark_jobs.schemas.apply import asks_for_decimals
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._contract import check_values
 from odradek.spark_jobs.tables._layout import layout_of, split_columns
@@ -35,7 +35,7 @@ from odradek.spark_jobs.tables._views import open_view
 from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.jars import DELTA, ICEBERG
-from odradek.spark_jobs.tables.sql import SUBSTITUTION, _configured, quoted
+from odradek.spark_jobs.tables.sql import SUBSTITUTION, configured, quoted
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
@@ -80,14 +80,14 @@ def read_history(
         if name.lower().startswith(_NOT_ALLOWED):
             raise OptionError(f"option {name} is not valid in read_history; filter the DataFrame instead")
     read = ReadOptions.parse(with_defaults(options), streaming=False)
-    is_decimal = _is_decimal(json_integers)
+    is_decimal = asks_for_decimals(json_integers)
     values: Decoding = RawValues() if json_schema is None else JsonValues(json_schema, is_decimal)
     if registry is not None:
         found = open_for_query(registry, user=user, password=password, ca=ca, context=context)
         values = RegistryValues(found, message, is_decimal)
     use_drivers_python()
     try:
-        with _configured(spark, {SUBSTITUTION: "false"}):
+        with configured(spark, {SUBSTITUTION: "false"}):
             files = Files(spark, path.rstrip("/"))
             opened = open_view(format, files.uri, iceberg_table, spark, Checkpoint(files, checkpoint_name(format)))
             name = iceberg_table or path
@@ -114,7 +114,7 @@ def _joined(spark: Any, table: Table, reached: Position | None, options: ReadOpt
     start = note.position
     if start is not None:
         wanted = {each: at for each, at in start.offsets.items() if options.subscription.matches(each[0])}
-        if others := {topic for topic, _ in start._whole().offsets if not options.subscription.matches(topic)}:
+        if others := {topic for topic, _ in start.whole().offsets if not options.subscription.matches(topic)}:
             stored = stored.where(~f.col(c.TOPIC).isin(sorted(others)))
         ids = {topic: known for topic, known in start.topic_ids.items() if topic not in others}
         start = Position(wanted, ids, left=start.left)

@@ -60,13 +60,13 @@ def _nearest(name: str, where: str) -> str:
     return f"; did you mean {names[close[0]]}?" if close else ""
 
 
-def _check_definition(options: Mapping[str, str], format_name: str) -> None:
+def check_definition(options: Mapping[str, str], format_name: str) -> None:
     """Raise OptionError if Spark asks for the columns of a catalog table, whose options name their provider."""
     if options.get("provider", "").lower() == format_name:
         raise OptionError(_advice(format_name))
 
 
-def _check_read(options: Mapping[str, str], format_name: str) -> None:
+def check_read(options: Mapping[str, str], format_name: str) -> None:
     """Raise OptionError for a read without options. A table with a list of columns is created without a check."""
     if not options:
         raise OptionError(f"the read has no options. {_advice(format_name)}")
@@ -80,7 +80,7 @@ def _advice(format_name: str) -> str:
     )
 
 
-def _is_number(text: str) -> bool:
+def is_number(text: str) -> bool:
     """Digits only. `int` rejects some of those: superscripts, and more than 4,300."""
     try:
         int(text)
@@ -94,7 +94,7 @@ def positive(given: Mapping[str, str], name: str) -> int | None:
     text = given.get(name.lower())
     if text is None:
         return None
-    if _is_number(text.strip()) and int(text) > 0:
+    if is_number(text.strip()) and int(text) > 0:
         return int(text)
     raise OptionError(f"option {name} is {text!r}; expected a positive integer")
 
@@ -104,7 +104,7 @@ def count(given: Mapping[str, str], name: str, default: int) -> int:
     text = given.get(name.lower())
     if text is None:
         return default
-    if _is_number(text.strip()):
+    if is_number(text.strip()):
         return int(text)
     raise OptionError(f"option {name} is {text!r}; expected an integer of at least 0")
 

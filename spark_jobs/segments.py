@@ -25,7 +25,7 @@ from odradek.spark_jobs._settings.options import (
     subscription,
 )
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, InputPartition
-from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read
+from odradek.spark_jobs.option_table import OptionError, check_definition, check_read
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -92,12 +92,12 @@ class SegmentsDataSource(DataSource):
 
     def schema(self) -> StructType:
         freeze_imports()
-        _check_definition(self.options, FORMAT)
+        check_definition(self.options, FORMAT)
         return spark_schema(SegmentOptions.parse(self.options).columns)
 
     def reader(self, schema: StructType) -> DataSourceReader:
         freeze_imports()
-        _check_read(self.options, FORMAT)
+        check_read(self.options, FORMAT)
         check_columns(schema, SegmentOptions.parse(self.options).columns)
         return SegmentsReader(dict(self.options))
 

@@ -20,7 +20,7 @@ from odradek.spark_jobs._reading.refused import RefusedStream
 from odradek.spark_jobs._reading.tasks import check_columns, spark_schema
 from odradek.spark_jobs._settings.options import ReadOptions, columns_of
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, register_source, require_pushdown
-from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read, check_names, ignored_options
+from odradek.spark_jobs.option_table import OptionError, check_definition, check_names, check_read, ignored_options
 
 if TYPE_CHECKING:
     from pyspark.sql import SparkSession
@@ -45,7 +45,7 @@ class OdradekDataSource(DataSource):
         freeze_imports()
 
     def schema(self) -> StructType:
-        _check_definition(self.options, FORMAT)
+        check_definition(self.options, FORMAT)
         check_names(map(str.lower, self.options), "R")
         # The columns do not depend on whether it is a stream; limits are checked by the reader.
         options = {k: v for k, v in self.options.items() if not k.lower().startswith(("starting", "ending"))}
@@ -56,7 +56,7 @@ class OdradekDataSource(DataSource):
         from odradek.spark_jobs._reading.batch import OdradekReader
 
         freeze_imports()
-        _check_read(self.options, FORMAT)
+        check_read(self.options, FORMAT)
         check_columns(schema, columns_of(self.options))
         return OdradekReader(dict(self.options))
 
@@ -65,7 +65,7 @@ class OdradekDataSource(DataSource):
             from odradek.spark_jobs._reading.stream import OdradekStreamReader
 
             freeze_imports()
-            _check_read(self.options, FORMAT)
+            check_read(self.options, FORMAT)
             check_columns(schema, columns_of(self.options))
             return OdradekStreamReader(dict(self.options))
         except Exception as error:

@@ -31,13 +31,13 @@ class DelayedOperation(TimerTask):
     turns. Whoever comes while another thread checks does not wait: that thread is told to check once more.
     """
 
-    __slots__ = ("_check", "is_completed", "lock")
+    __slots__ = ("check_state", "is_completed", "lock")
 
     def __init__(self, timeout_ms: int, lock: RLock | None = None) -> None:
         super().__init__(timeout_ms)
         self.is_completed = False
         self.lock = lock
-        self._check = _IDLE
+        self.check_state = _IDLE
 
     def force_complete(self) -> bool:
         """Complete now unless that has happened; returns whether this call did it.
@@ -73,25 +73,25 @@ class DelayedOperation(TimerTask):
             with lock:
                 return self.try_complete()
         with _flags:
-            if self._check:
-                self._check = _CHECK_AGAIN
+            if self.check_state:
+                self.check_state = _CHECK_AGAIN
                 return False
-            self._check = _CHECKING
+            self.check_state = _CHECKING
         return self.check_by_turns()
 
     def check_by_turns(self) -> bool:
-        """Check until nobody has asked for another look meanwhile. The caller has made `_check` CHECKING."""
+        """Check until nobody has asked for another look meanwhile. The caller has made `check_state` CHECKING."""
         while True:
             try:
                 done = self.try_complete()
             except BaseException:
-                self._check = _IDLE
+                self.check_state = _IDLE
                 raise
             with _flags:
-                if done or self._check == _CHECKING:
-                    self._check = _IDLE
+                if done or self.check_state == _CHECKING:
+                    self.check_state = _IDLE
                     return done
-                self._check = _CHECKING
+                self.check_state = _CHECKING
 
     def run(self) -> None:
         if self.force_complete():
@@ -216,7 +216,7 @@ class Purgatory(Generic[T]):
                 if operation.try_complete():
                     return True
         else:
-            operation._check = _CHECKING  # nobody else knows the operation yet
+            operation.check_state = _CHECKING  # nobody else knows the operation yet
             if not has_looked and operation.try_complete():
                 return True
             number = self._watch(operation, keys)

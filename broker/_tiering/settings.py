@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from odradek.broker.config.broker_keys import _INDEX_CACHE, _INDEX_CACHE_BYTES
+from odradek.broker.config.broker_keys import INDEX_CACHE, INDEX_CACHE_BYTES
 from odradek.broker.config.kafka_config import KafkaConfig
 
 
@@ -44,7 +44,7 @@ class TieringSettings:
         threads = number("remote.log.manager.thread.pool.size")
         copiers = number("remote.log.manager.copier.thread.pool.size")
         expirers = number("remote.log.manager.expiration.thread.pool.size")
-        has_index_cache = _INDEX_CACHE in {*config.originals, *config.dynamic_default, *config.dynamic_broker}
+        has_index_cache = INDEX_CACHE in {*config.originals, *config.dynamic_default, *config.dynamic_broker}
         return cls(
             task_interval_ms=number("remote.log.manager.task.interval.ms"),
             retry_backoff_ms=number("remote.log.manager.task.retry.backoff.ms"),
@@ -63,7 +63,7 @@ class TieringSettings:
             fetch_max_wait_ms=number("remote.fetch.max.wait.ms"),
             list_offsets_timeout_ms=number("remote.list.offsets.request.timeout.ms"),
             fetch_cache_bytes=number("odradek.remote.fetch.cache.bytes"),
-            index_cache_bytes=number(_INDEX_CACHE) if has_index_cache else _INDEX_CACHE_BYTES,
+            index_cache_bytes=number(INDEX_CACHE) if has_index_cache else INDEX_CACHE_BYTES,
             fetch_quota=Quota(
                 number("remote.log.manager.fetch.max.bytes.per.second"),
                 number("remote.log.manager.fetch.quota.window.num"),

@@ -16,7 +16,7 @@ from odradek.broker.config.kafka4 import consumer_protocol_switch
 from odradek.broker.groups.consumer.assignors.spec import Partitions
 from odradek.broker.groups.consumer.describe import ConsumerMemberDescription
 from odradek.broker.groups.consumer.model import by_topic
-from odradek.broker.requests.group_checks import _group_operations, may
+from odradek.broker.requests.group_checks import group_operations, may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
@@ -74,7 +74,7 @@ def _describe(call: Call[ConsumerGroupDescribeRequest], group_id: str) -> Descri
         assignment_epoch=found.target_epoch,
         assignor_name=found.assignor,
         members=[_member(member, names) for member in found.members],
-        authorized_operations=_group_operations(call, group_id),
+        authorized_operations=group_operations(call, group_id),
     )
 
 

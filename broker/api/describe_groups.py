@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from odradek.broker.groups.classic.describe import NO_GROUP
 from odradek.broker.groups.classic.states import GroupState
-from odradek.broker.requests.group_checks import _group_operations, may
+from odradek.broker.requests.group_checks import group_operations, may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
@@ -48,7 +48,7 @@ def _describe(call: Call[DescribeGroupsRequest], group_id: str) -> DescribedGrou
             group_id=group_id,
             group_state=found.state,
         )
-    operations = _group_operations(call, group_id) if found.error is ErrorCode.NONE else NOT_ASKED
+    operations = group_operations(call, group_id) if found.error is ErrorCode.NONE else NOT_ASKED
     # Kafka 3.9 hides the last assignments during a rebalance.
     shows_assignments = call.broker.features.has_kafka4 or found.state == GroupState.STABLE.value
     return DescribedGroup(

@@ -99,7 +99,7 @@ def _partitions(
 ) -> list[DescribeTopicPartitionsResponsePartition]:
     """As in Metadata, except that a partition without a leader has no error."""
     answers = partition_answers(snapshot, partitions, call.connection.listener_name, MetadataResponse.MAX_VERSION)
-    standings = (snapshot._standings.get(TopicPartition(topic, each.partition_index), Standing()) for each in answers)
+    standings = (snapshot.standings.get(TopicPartition(topic, each.partition_index), Standing()) for each in answers)
     return [
         DescribeTopicPartitionsResponsePartition(
             partition_index=each.partition_index,

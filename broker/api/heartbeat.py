@@ -9,7 +9,7 @@ from __future__ import annotations
 from odradek.broker.groups._presence import Sign
 from odradek.broker.groups.classic import requests
 from odradek.broker.groups.classic.group import ClassicGroup
-from odradek.broker.requests.group_checks import _busy_group, require_group, require_static_members
+from odradek.broker.requests.group_checks import busy_group, require_group, require_static_members
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
@@ -24,7 +24,7 @@ def handle(call: Call[HeartbeatRequest]) -> HeartbeatResponse:
     require_group(call, Operation.READ, request.group_id)
     if departures := call.broker.group_coordinator.departures:
         departures.note(Sign.HEARTBEAT, call.connection, request.group_id, request.member_id)
-    group = _busy_group(call.broker, request.group_id)
+    group = busy_group(call.broker, request.group_id)
     if isinstance(group, ClassicGroup) and not call.broker.replica_manager.disks.is_free(group.lock):
         # A write of the group hangs with its lock. The session's timer needs the lock too, and will find this.
         if (member := group.members.get(request.member_id)) is None:

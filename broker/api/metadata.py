@@ -86,7 +86,7 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse | None:
         if (named := _topics_by_name(call, snapshot, asked)) is None:
             return None
         topics = named
-    if snapshot._standings and is_tagged(request):
+    if snapshot.standings and is_tagged(request):
         _add_standings(snapshot, topics)
     nodes = snapshot.nodes(call.connection.listener_name)
     broker.loopback_hint.consider(call.connection)
@@ -171,7 +171,7 @@ def _add_standings(snapshot: MetadataSnapshot, topics: Iterable[MetadataResponse
     """For Odradek's own commands, which need them also where DescribeTopicPartitions is not offered."""
     for topic in topics:
         for partition in topic.partitions:
-            standing = snapshot._standings.get(TopicPartition(topic.name or "", partition.partition_index))
+            standing = snapshot.standings.get(TopicPartition(topic.name or "", partition.partition_index))
             if standing is not None:
                 partition.unknown_tags = tags_of(standing)
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 from odradek.broker.groups.consumer.model import CurrentAssignment, by_topic
 from odradek.broker.groups.share.group import ShareMember
-from odradek.broker.requests.group_checks import _group_operations, require_group, topic_error
+from odradek.broker.requests.group_checks import group_operations, require_group, topic_error
 from odradek.broker.requests.kafka4 import require_kafka4
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
@@ -61,7 +61,7 @@ def _describe(call: Call[ShareGroupDescribeRequest], group_id: str) -> Described
         assignment_epoch=found.target_epoch,
         assignor_name=found.assignor,
         members=members,
-        authorized_operations=_group_operations(call, group_id),
+        authorized_operations=group_operations(call, group_id),
     )
 
 

@@ -38,7 +38,7 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
         broker.before_metadata_update(request.controller_epoch, request.broker_epoch)
         deleted = cache.update(request, call.version)
         manager.controller_epoch = request.controller_epoch
-        manager._on_described(named)
+        manager.on_described(named)
     report_internal_topics(broker, request)
     if cache.is_complete:
         broker.start_gate.open()

@@ -15,7 +15,7 @@ from functools import partial
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS
 from odradek.broker.groups.share.gather import gather
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
-from odradek.broker.replication._leader_appender import _Write
+from odradek.broker.replication._leader_appender import Write
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests.cluster_action import require_cluster_action
 from odradek.broker.requests.group_checks import may
@@ -59,7 +59,7 @@ def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None
     def respond(results: dict[int, Errors]) -> None:
         call.respond(WriteTxnMarkersResponse(markers=_results(zip(markers, results.values(), strict=True))))
 
-    writes: list[_Write] = []
+    writes: list[Write] = []
     gather(range(len(markers)), lambda index, finish: writes.append(_write_of(call, markers[index], finish)), respond)
     timeout_ms = call.connection.patience_ms = broker.config.get_int("request.timeout.ms")
     # A coordinator that has lost its connection repeats the markers. Ours might then end the next transaction.
@@ -74,7 +74,7 @@ def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None
     return None
 
 
-def _write_of(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finish: Finish) -> _Write:
+def _write_of(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finish: Finish) -> Write:
     broker = call.broker
     kind = ControlType.COMMIT if marker.transaction_result else ControlType.ABORT
     content = EndTxnMarker(kind, marker.coordinator_epoch)
@@ -103,14 +103,14 @@ def _write_of(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, fin
             for tp, result in appends.items()
             if tp.topic == OFFSETS_TOPIC and result.error is ErrorCode.NONE
         }
-        complete = broker.group_coordinator._on_markers
+        complete = broker.group_coordinator.on_markers
         if decided:
             # The response lets the next transaction begin, whose offsets must not be decided with these.
             complete(marker.producer_id, decided, marker.transaction_result, lambda: finish(errors))
         else:
             finish(errors)
 
-    return _Write(entries, appended, {}, marker.transaction_version)
+    return Write(entries, appended, {}, marker.transaction_version)
 
 
 def _partitions(marker: WritableTxnMarker) -> list[TopicPartition]:

@@ -13,7 +13,7 @@ from typing import Final
 
 from odradek.broker.api.metadata import creates_topics_of, has_many_partitions
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.group_checks import _is_group_busy
+from odradek.broker.requests.group_checks import is_group_busy
 from odradek.broker.turns.fetch import MAX_SESSION_PARTITIONS as MAX_SESSION_PARTITIONS
 from odradek.broker.turns.fetch import FetchGroups
 from odradek.broker.turns.offset_commit import OffsetCommitGroups
@@ -32,7 +32,7 @@ MAX_METADATA_TOPICS = 100
 
 
 def _is_quick_heartbeat(broker: BrokerContext, request: Request) -> bool:
-    return request.size <= MAX_BYTES and not _is_group_busy(broker, request.message.group_id)
+    return request.size <= MAX_BYTES and not is_group_busy(broker, request.message.group_id)
 
 
 def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None = None) -> InlineRule:

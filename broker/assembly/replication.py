@@ -120,7 +120,7 @@ def make_replica_manager(
     )
     _connect_replicas(manager, peers, workers)
     _connect_controller(manager, reporter, scheduler)
-    manager.fetchers._directory_number = partial(_directory_number, log_manager)
+    manager.fetchers.directory_number = partial(_directory_number, log_manager)
     return manager
 
 

@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.assembly._purgatories import start_purgatory
-from odradek.broker.topics.topic_admin import TopicAdmin, _CreationRetries, validator
+from odradek.broker.topics.topic_admin import CreationRetries, TopicAdmin, validator
 from odradek.controller.zk.admin import AdminZkClient, Assignment
 from odradek.controller.zk.client import ZkClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -63,7 +63,7 @@ def make_topic_admin(context: BrokerContext, scheduler: Scheduler | None = None)
         context.zk_admin.known_case = context.zk_admin.ignores_case()
     purgatory = start_purgatory(context, "topic")
     retries = (
-        None if scheduler is None else _CreationRetries(partial(_is_name_freed_soon, context), scheduler, context.clock)
+        None if scheduler is None else CreationRetries(partial(_is_name_freed_soon, context), scheduler, context.clock)
     )
     return TopicAdmin(config, context.zk_admin, context.metadata_cache, purgatory, retries=retries)
 

@@ -74,7 +74,7 @@ class MetadataSnapshot:
     controller_id: int = -1
     layout_version: int = 0
     """Grows when topics, their ids or their partition counts change."""
-    _standings: Mapping[TopicPartition, Standing] = field(default_factory=dict)
+    standings: Mapping[TopicPartition, Standing] = field(default_factory=dict)
     """Of the few partitions that have eligible leader replicas, or wait for a replica."""
 
     def topic_id(self, topic: str) -> bytes:
@@ -271,7 +271,7 @@ class MetadataCache:
                 old.topics, topics, {state.topic_name for state in states}
             )
             layout_version = old.layout_version + changed
-            standings = _merge_standings(old._standings, states, deleted)
+            standings = _merge_standings(old.standings, states, deleted)
             self._publish(
                 MetadataSnapshot(brokers, topics, ids, names, request.controller_id, layout_version, standings)
             )

@@ -519,6 +519,6 @@ def synonyms_of(name: str) -> tuple[str, ...]:
     return (name,)
 
 
-_INDEX_CACHE = "remote.log.index.file.cache.total.size.bytes"
-_INDEX_CACHE_BYTES = 32 << 20
+INDEX_CACHE = "remote.log.index.file.cache.total.size.bytes"
+INDEX_CACHE_BYTES = 32 << 20
 """In place of Kafka's default of 1 GiB, which is meant for files."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from odradek.broker.config import documentation
-from odradek.broker.config.broker_keys import _INDEX_CACHE, _INDEX_CACHE_BYTES, BROKER_KEYS
+from odradek.broker.config.broker_keys import BROKER_KEYS, INDEX_CACHE, INDEX_CACHE_BYTES
 from odradek.broker.config.client_metrics_keys import CLIENT_METRICS_KEYS
 from odradek.broker.config.dynamic_checks import OF_BOTH, OF_LOGINS, OF_NEW_LISTENERS
 from odradek.broker.config.group_keys import ALL_GROUP_KEYS, GROUP_NOT_HONOURED
@@ -115,8 +115,8 @@ def _table(
     yield f"| Key | Type | Default | {column} | Honoured | Description |\n|---|---|---|---|---|---|\n"
     for key in sorted(keys, key=lambda each: each.name):
         default = "not set" if key.default is None else f"`{key.default}`" if key.default else "empty"
-        if key.name == _INDEX_CACHE:
-            default = f"`{_INDEX_CACHE_BYTES}`"
+        if key.name == INDEX_CACHE:
+            default = f"`{INDEX_CACHE_BYTES}`"
         row = unkept.get(key.name)
         honoured = "yes" if row is None else "no, rejected" if row.refused else "no, warning"
         text = texts[key.name].replace("|", "\\|")

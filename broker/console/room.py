@@ -47,7 +47,7 @@ READERS: dict[str, Reader] = {
     "consumers": consumers.consumers,
     "partitions": topics.partitions,
     "sizes": topics.sizes,
-    "record-counts": topics._record_counts,
+    "record-counts": topics.record_counts,
     "groups": groups.groups,
     "group": groups.group,
     "lags": groups.lags,

@@ -44,9 +44,9 @@ class Parts(Protocol):
 
     def client_endpoints(self) -> Sequence[EndPoint]: ...
 
-    def _active_faults(self) -> list[str] | None: ...
+    def active_faults(self) -> list[str] | None: ...
 
-    def _fault_changes(self) -> dict[str, Reader]: ...
+    def fault_changes(self) -> dict[str, Reader]: ...
 
 
 def make_console(parts: Parts) -> Console:
@@ -77,7 +77,7 @@ def make_console(parts: Parts) -> Console:
             "max_record_bytes": MAX_RECORD_BYTES,
             "authorizer": has_authorizer,
             "schema_registry": schemas is not None,
-            **({} if (faults := parts._active_faults()) is None else {"faults": faults}),
+            **({} if (faults := parts.active_faults()) is None else {"faults": faults}),
         }
 
     budget, producer = Budget(), RecordProducer(context.clock, context.chance, registry)
@@ -87,7 +87,7 @@ def make_console(parts: Parts) -> Console:
     if writes:
         changes = {**CHANGES, "produce-record": producer.produce, "resend-record": originals.resend}
         once = Once()
-        posts |= {name: once.only(make) for name, make in (changes | parts._fault_changes()).items()}
+        posts |= {name: once.only(make) for name, make in (changes | parts.fault_changes()).items()}
         posts["produce-ticket"] = producer.ticket
     console = Console(
         Doorkeeper(config.get_str("odradek.console.access"), hosts),

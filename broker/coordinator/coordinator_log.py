@@ -75,7 +75,7 @@ class CoordinatorLog(Protocol):
         """The topic's `max.message.bytes`."""
 
 
-def _plain_batch(records: bytes, count: int, now_ms: int, sequence: int, codec: int = 0) -> bytes:
+def plain_batch(records: bytes, count: int, now_ms: int, sequence: int, codec: int = 0) -> bytes:
     """A batch without a producer, of `count` encoded records that all have the timestamp `now_ms`."""
     checked = _CHECKED(codec, count - 1, now_ms, now_ms, -1, -1, sequence, count)
     checked += compress(codec, records) if codec else records

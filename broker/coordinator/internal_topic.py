@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.broker.coordinator._stored_records import StoredBatches
 from odradek.broker.coordinator.batch_verification import Ask, Errors, Question
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch, VerifiedAppend, Write
-from odradek.broker.replication.waiting.delayed_appends import _waiters_of
+from odradek.broker.replication.waiting.delayed_appends import waiters_of
 from odradek.log.partition._leader_appends import Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
@@ -118,7 +118,7 @@ class InternalTopic:
             written = filterfalse(run.has_failed, run.batches)
         if is_replicated or not (required_acks == ALL_REPLICAS or (required_acks and run.awaits_flush)):
             _call_back(writes, run, written, _NONE)
-        elif waiters := _waiters_of(run):
+        elif waiters := waiters_of(run):
             appender.await_replication(
                 tp,
                 waiters,

@@ -23,7 +23,7 @@ T = TypeVar("T")
 S = TypeVar("S")
 
 
-def _retry_delay_ms(last_ms: int) -> int:
+def retry_delay_ms(last_ms: int) -> int:
     """The wait before a failed load is tried again; the log may have been repaired meanwhile."""
     return min(max(2 * last_ms, 500), 15_000)
 

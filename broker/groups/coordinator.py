@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
-from odradek.broker.coordinator.ownership import _retry_delay_ms
+from odradek.broker.coordinator.ownership import retry_delay_ms
 from odradek.broker.groups._departures import Departures
 from odradek.broker.groups._lanes import Lanes
 from odradek.broker.groups.admin import GroupAdmin
@@ -42,7 +42,7 @@ from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.meters import GroupMeters
 from odradek.broker.groups.migration import Migration
 from odradek.broker.groups.offsets._topic_ids import TopicIds, TopicRegistry
-from odradek.broker.groups.offsets.commits import OffsetCommits, _IsLater
+from odradek.broker.groups.offsets.commits import IsLater, OffsetCommits
 from odradek.broker.groups.offsets.removal import OffsetRemoval
 from odradek.broker.groups.offsets.service import OffsetService
 from odradek.broker.groups.records.writer import GroupWriter
@@ -228,8 +228,8 @@ class GroupCoordinator:
         """This broker leads it no longer (None: the replica is deleted): forget its groups."""
         self._lanes.submit(partition, partial(self._unload, partition, leader_epoch))
 
-    def _on_markers(
-        self, producer_id: int, markers: Mapping[int, _IsLater], commit: bool, on_done: Callable[[], None]
+    def on_markers(
+        self, producer_id: int, markers: Mapping[int, IsLater], commit: bool, on_done: Callable[[], None]
     ) -> None:
         """`on_transaction_completed` for a caller that may be late. `markers` is by partition."""
 
@@ -278,7 +278,7 @@ class GroupCoordinator:
             partition, leader_epoch, lambda loaded: self._topic_ids.review(loaded, partition, leader_epoch)
         )
         if self.owned.has_failed_at(partition, leader_epoch):
-            delay_ms = _retry_delay_ms(waited_ms)
+            delay_ms = retry_delay_ms(waited_ms)
             again = partial(self._load, partition, leader_epoch, delay_ms)
             self._scheduler.schedule_once("retry-group-load", partial(self._lanes.submit, partition, again), delay_ms)
         self._commits.on_loaded(group for group in groups if isinstance(group, GroupBase))

@@ -80,7 +80,7 @@ class EpochGroup(Group):
         return f"{name}({self.group_id!r}, {self.state_name}, epoch={self.epoch}, members={len(self.members)})"
 
 
-def _put(entries: dict[str, T], key: str, value: T | None) -> T | None:
+def put_or_remove(entries: dict[str, T], key: str, value: T | None) -> T | None:
     """Set an entry, or with None remove it; returns what was there."""
     before = entries.get(key)
     if value is None:

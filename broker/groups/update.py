@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Generic, Protocol, TypeVar
 
 from odradek.broker.groups.epoch_group import Done, EpochGroup, PendingWrite
-from odradek.broker.groups.records.writer import Entry, GroupWriter, _level_of
+from odradek.broker.groups.records.writer import Entry, GroupWriter, level_of
 from odradek.network.protocol.errors import ErrorCode
 
 logger = logging.getLogger("broker.groups.consumer.update")
@@ -85,7 +85,7 @@ class GroupUpdate(ABC, Generic[E]):
                 else:
                     group.is_unsettled |= not is_appending
                     logger.log(
-                        _level_of(error),
+                        level_of(error),
                         "could not store %d records of group %s: %s",
                         len(entries),
                         group.group_id,

@@ -14,7 +14,7 @@ from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.action_queue import ActionQueue
-from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, ReplicatedCallback, _Waiter
+from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, ReplicatedCallback, Waiter
 from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, ProduceCallback
 from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
 from odradek.log.partition._leader_appends import LogAppendInfo, Run
@@ -63,7 +63,7 @@ class Guard(Protocol):
         """Whether `size` bytes fit now. If not, `wake` is called when it is worth asking again."""
 
 
-class _Write(NamedTuple):
+class Write(NamedTuple):
     """Records for several partitions, whose results go to one callback. See `ReplicaManager.append_records`."""
 
     entries: Mapping[TopicPartition, Any]
@@ -96,7 +96,7 @@ class LeaderAppender:
         self,
         timeout_ms: int,
         required_acks: int,
-        writes: Sequence[_Write],
+        writes: Sequence[Write],
         origin: AppendOrigin,
         allows_internal: bool,
         is_given_up: Callable[[], bool] | None = None,
@@ -160,7 +160,7 @@ class LeaderAppender:
             if (guard := self.guard) is not None and (refusals := guard.refusals(partition, run)):
                 moved = _append_the_others(partition, run, refusals)
             else:
-                moved = partition._append_run(run)
+                moved = partition.append_run(run)
             is_replicated = moved and partition.has_enough_replicas(run.end_offset) == _REPLICATED
         except Exception as error:
             run.fail(error)
@@ -230,7 +230,7 @@ class LeaderAppender:
         self._delayed.produce.try_complete_else_watch(operation, list(results))
 
     def await_replication(
-        self, tp: TopicPartition, group: list[_Waiter], timeout_ms: int, callback: ReplicatedCallback, acks: int
+        self, tp: TopicPartition, group: list[Waiter], timeout_ms: int, callback: ReplicatedCallback, acks: int
     ) -> None:
         """Call back for written batches of separate requests, given in log order, as the replicas reach them."""
         operation = DelayedAppends(timeout_ms, tp, group, self._partitions, self._metrics, callback, acks)
@@ -246,7 +246,7 @@ def _append_the_others(partition: Partition, run: Run, refusals: Mapping[Any, Ex
     batches = run.batches
     run.batches = {sender: batch for sender, batch in batches.items() if sender not in refusals}
     try:
-        return bool(run.batches) and partition._append_run(run)
+        return bool(run.batches) and partition.append_run(run)
     finally:
         run.batches = batches
         run.aside |= refusals

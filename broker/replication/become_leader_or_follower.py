@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from odradek.broker.cluster.metadata_cache import NO_LEADER
 from odradek.broker.replication._health import only_copies
 from odradek.broker.replication._health.reports import add_reports, reports_of
-from odradek.broker.replication._leader.isr_changes import _release_eligible
+from odradek.broker.replication._leader.isr_changes import release_eligible
 from odradek.broker.replication._replica import events
 from odradek.broker.replication._replica.state import GUARDED, UNGUARDED, OnlyCopy, may_lead
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
@@ -217,9 +217,9 @@ class RoleChanges:
         """What follows without the state change lock."""
         self._manager.expect_followers(part.leaders)
         for partition in part.leaders:
-            _release_eligible(partition)
+            release_eligible(partition)
         if part.is_alone:
-            self._manager._checkpoint_soon()
+            self._manager.checkpoint_soon()
 
     def _finish_late(self, part: _Part) -> None:
         """The controller has had its response. It learns of a storage error when the directory is reported."""

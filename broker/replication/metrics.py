@@ -34,7 +34,7 @@ _NO_FAILURE = frozenset(
 )
 
 
-class _Widths:
+class ReaderWidths:
     """How many partitions of each topic a reader has. It is counted by identity, which is quick at any size."""
 
     __slots__ = ("by_topic",)
@@ -101,7 +101,7 @@ class ReplicaMetrics:
         self._has_topic = has_topic
         # Lock-free: a deque takes and gives single entries in one step.
         self._appends: deque[tuple[str, int, int, int]] = deque()
-        self._reads: deque[_Widths] = deque()
+        self._reads: deque[ReaderWidths] = deque()
         self._sent: deque[tuple[str, int]] = deque()
         self._flush_lock = threading.Lock()
         self.all_topics = TopicMeters(metrics, None)
@@ -140,7 +140,7 @@ class ReplicaMetrics:
         if len(appends) >= _PENDING_BOUND:
             self.flush()
 
-    def all_read(self, widths: _Widths, times: int) -> None:
+    def all_read(self, widths: ReaderWidths, times: int) -> None:
         """So many reads of a reader's partitions, which are counted by topic. As in Kafka, unchanged ones count too."""
         reads = self._reads
         reads.append(widths)

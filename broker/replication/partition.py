@@ -137,9 +137,9 @@ class Partition:
 
     @property
     def is_under_min_isr(self) -> bool:
-        return self.is_leader and (log := self.log) is not None and self._spare(log, self.isr_state.isr) < 0
+        return self.is_leader and (log := self.log) is not None and self.spare_replicas(log, self.isr_state.isr) < 0
 
-    def _spare(self, log: PartitionLog, members: Collection[int]) -> int:
+    def spare_replicas(self, log: PartitionLog, members: Collection[int]) -> int:
         """Returns how many more `members` there are than a leader needs to commit."""
         min_isr = log.local.config.min_insync_replicas or self.default_min_isr
         return spare(members, min_isr, len(self.remote_replicas) + 1, self.replica.state.machines)
@@ -326,14 +326,14 @@ class Partition:
 
     # ------------------------------------------------------------------ appends
 
-    def _append_run(self, run: Run) -> bool:
+    def append_run(self, run: Run) -> bool:
         """Append checked batches in order. Returns whether the high watermark moved. Raises NOT_LEADER_OR_FOLLOWER."""
         # Also before the lock, which a follower holds while it truncates.
         if (log := self._led_log()).metadata_dirty:
             log.maybe_flush_metadata_file()
         with self.lock:
             log, epoch, in_sync = self._led_log(), self.replica.leader_epoch, len(self.isr_state.isr)
-            has_enough = not self.remote_replicas or self._spare(log, self.isr_state.isr) >= 0
+            has_enough = not self.remote_replicas or self.spare_replicas(log, self.isr_state.isr) >= 0
             write_run(log, run, run.batches if has_enough else self._below_min_isr(run, log), epoch)
             if run.aside and all(map(run.has_failed, run.batches)):
                 return False
@@ -467,7 +467,7 @@ class Partition:
         with self.lock:
             if self.log is None:
                 return True, ErrorCode.NOT_LEADER_OR_FOLLOWER
-            if self._spare(self.log, self.isr_state.maximal) >= 0:
+            if self.spare_replicas(self.log, self.isr_state.maximal) >= 0:
                 return _ENOUGH
         return True, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
 

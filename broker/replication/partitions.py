@@ -37,7 +37,7 @@ class Partitions:
         self.slots: dict[TopicPartition, Partition | OfflineSlot] = {}
         self._is_known = is_known
         self._of_topic: dict[str, int] = {}
-        self._revision = object()
+        self.revision = object()
         """Replaced after a slot has changed."""
         self._counting = threading.Lock()  # the threads of two log directories may change slots together
         self.availability = Availability(self.get)
@@ -48,7 +48,7 @@ class Partitions:
             if (former := self.slots.get(tp)) is None:
                 self._of_topic[tp.topic] = self._of_topic.get(tp.topic, 0) + 1
             self.slots[tp] = slot
-            self._revision = object()
+            self.revision = object()
         if isinstance(former, Partition):
             former.changes.announce()
 
@@ -56,7 +56,7 @@ class Partitions:
         """Take a slot out, which is returned if there was one. Call under the state change lock."""
         with self._counting:
             slot = self.slots.pop(tp, None)
-            self._revision = object()
+            self.revision = object()
             if slot is not None:
                 left = self._of_topic[tp.topic] - 1
                 if left:

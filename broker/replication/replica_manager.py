@@ -21,10 +21,10 @@ from odradek.broker.replication._health.stalls import hosted_in
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers
 from odradek.broker.replication._leader.deletions import delete_and_store
 from odradek.broker.replication._leader.drains import Drains
-from odradek.broker.replication._leader.isr_changes import _check_front, _release_eligible, maybe_shrink_isr
+from odradek.broker.replication._leader.isr_changes import check_front, maybe_shrink_isr, release_eligible
 from odradek.broker.replication._leader.missed_starts import MissedStarts
 from odradek.broker.replication._leader.replica_selector import ReplicaSelector
-from odradek.broker.replication._leader_appender import LeaderAppender, _Write
+from odradek.broker.replication._leader_appender import LeaderAppender, Write
 from odradek.broker.replication._repair.peers import Peers
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication._replica import events
@@ -166,7 +166,7 @@ class ReplicaManager:
             if is_due and log is not None and log.parent_dir == path:
                 partition.tidy_marker()
 
-    def _checkpoint_soon(self) -> None:
+    def checkpoint_soon(self) -> None:
         """As when a partition is down to one replica or none: only its high watermark will show a later loss."""
         for path in self.log_manager.live_log_dirs:
             if path not in self._checkpoints_due:
@@ -193,17 +193,17 @@ class ReplicaManager:
             if not is_free(partition):
                 continue
             maybe_shrink_isr(partition)
-            _release_eligible(partition)
-            _check_front(partition)
+            release_eligible(partition)
+            check_front(partition)
             partition.recheck_high_watermark()
         self._share_starts(self.partitions.leaders())
-        self._missed_news.look(self.fetchers._failed)
+        self._missed_news.look(self.fetchers.failed)
 
     def _share_starts(self, partitions: Iterable[Partition]) -> None:
         if self.missed_starts is not None:
             self.missed_starts.look_at(partitions)
 
-    def _on_described(self, described: Iterable[TopicPartition]) -> None:
+    def on_described(self, described: Iterable[TopicPartition]) -> None:
         """Under the state change lock, after UpdateMetadata: replicas that have joined an ISR are in doubt no more."""
         has_recovered = False
         for tp in described:
@@ -213,7 +213,7 @@ class ReplicaManager:
                 partition.replica.take(events.IsrChanged(known.leader_epoch, is_in_isr, is_assigned))
                 has_recovered |= self.doubts.is_stored_loss_over(tp)
         if has_recovered:  # or a kill would bring the loss back
-            self._checkpoint_soon()
+            self.checkpoint_soon()
 
     def on_brokers_gone(self) -> None:
         """Brokers have left the metadata: those that were not in an ISR hold no high watermark back any more."""
@@ -321,7 +321,7 @@ class ReplicaManager:
 
     def _on_min_isr(self, partition: Partition) -> None:
         partition.recheck_high_watermark()  # a lower min.insync.replicas sets it free
-        _release_eligible(partition)
+        release_eligible(partition)
         if partition.is_leader:
             self.report(partition)  # with min.insync.replicas, by which the controller keeps eligible replicas
 
@@ -355,7 +355,7 @@ class ReplicaManager:
 
         Purgatory checks that the append calls for are put on the action queue: the caller may hold locks.
         """
-        write = _Write(entries, callback, guards or {}, transaction_version)
+        write = Write(entries, callback, guards or {}, transaction_version)
         self.appender.append_writes(timeout_ms, required_acks, [write], origin, internal_topics_allowed)
 
     def sync_soon(self, partition: Partition, log: PartitionLog) -> None:

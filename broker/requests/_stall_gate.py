@@ -21,7 +21,7 @@ from odradek.broker.replication.become_leader_or_follower import leader_and_isr_
 from odradek.broker.requests._failures import fail_call
 from odradek.broker.requests._used_partitions import Named, has_many, of_transaction, of_writing_group, produced
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.group_checks import _is_group_busy
+from odradek.broker.requests.group_checks import is_group_busy
 from odradek.broker.requests.registry import Call
 from odradek.log._directory.admission import GO, WAIT, Use
 from odradek.log.topic_partition import TopicPartition
@@ -39,7 +39,7 @@ def _of_groups(call: Call[Any], group_ids: Iterable[str]) -> Iterable[TopicParti
     broker = call.broker
     for group_id in group_ids:
         tp = TopicPartition(OFFSETS_TOPIC, broker.group_coordinator.partition_for(group_id))
-        if _has_moved(broker, tp) or (call.header.api_key != ApiKey.HEARTBEAT and _is_group_busy(broker, group_id)):
+        if _has_moved(broker, tp) or (call.header.api_key != ApiKey.HEARTBEAT and is_group_busy(broker, group_id)):
             yield tp
 
 

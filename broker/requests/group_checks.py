@@ -110,28 +110,28 @@ def by_topic(partitions: Mapping[TopicPartition, T]) -> Iterable[tuple[str, list
     return grouped.items()
 
 
-def _is_group_busy(broker: BrokerContext, group_id: str) -> bool:
+def is_group_busy(broker: BrokerContext, group_id: str) -> bool:
     """Whether another thread holds the group's lock, as it does throughout a large OffsetFetch.
 
     The result is a hint: the lock may be taken right afterwards.
     """
-    return _busy_group(broker, group_id) is not None
+    return busy_group(broker, group_id) is not None
 
 
-def _busy_group(broker: BrokerContext, group_id: str) -> object | None:
+def busy_group(broker: BrokerContext, group_id: str) -> object | None:
     owned = broker.group_coordinator.owned
     group = owned.served(owned.partition_of(group_id), group_id)
-    return group if group is not None and _is_busy(group) else None
+    return group if group is not None and is_busy(group) else None
 
 
-def _is_busy(group: Group) -> bool:
+def is_busy(group: Group) -> bool:
     if group.lock.acquire(False):
         group.lock.release()
         return False
     return True
 
 
-def _group_operations(call: Call[Any], group_id: str) -> int:
+def group_operations(call: Call[Any], group_id: str) -> int:
     """The authorized operations of a group, if requested. With `kafka4` they include those on its configs."""
     if not call.request.include_authorized_operations:
         return NOT_ASKED

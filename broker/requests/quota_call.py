@@ -32,7 +32,7 @@ def _names_of(raw: Request) -> tuple[str, str]:
     return sanitized(raw.connection.principal.partition(":")[2]), sanitized(raw.header.client_id or "")
 
 
-def _is_limited(raw: Request, quota: ClientQuota) -> bool:
+def is_limited(raw: Request, quota: ClientQuota) -> bool:
     """Whether the quota applies to the sender. It is charged with the response, so it allows no reading ahead."""
     return quota.is_active and quota.largest(*_names_of(raw)) != UNLIMITED
 

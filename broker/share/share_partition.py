@@ -141,7 +141,7 @@ class SharePartition:
     def reload(self) -> None:
         """Acquire nothing until the stored state has been read again: the group's offsets may have been reset."""
         if self.disks.is_blocking:
-            self._sync._distrust()
+            self._sync.distrust()
             return
         with self._lock:
             self._sync.reload(self._source.bounds(committed=False).leader_epoch)

@@ -82,7 +82,7 @@ class StateSync:
         self.leader_epoch = leader_epoch
         self._reads_wanted += 1
 
-    def _distrust(self) -> None:
+    def distrust(self) -> None:
         """Have the next fetch read the state again. Lock-free: one read serves two calls that coincide."""
         if self._reads_wanted:
             self._reads_wanted += 1
@@ -115,9 +115,9 @@ class StateSync:
         """`run` on the scheduler, for the checks of waiting fetches: its callbacks start further checks."""
         if not self._is_busy and not self._is_scheduled and self._has_work:
             self._is_scheduled = True
-            self._run_apart()
+            self.run_apart()
 
-    def _run_apart(self) -> None:
+    def run_apart(self) -> None:
         """`run` on the scheduler, for a caller that must not wait for the lock."""
         self._scheduler.schedule_once("share-state-sync", self.run)
 

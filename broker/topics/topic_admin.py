@@ -50,7 +50,7 @@ Charge = Callable[[int], None]
 """Told how many partitions are made or deleted, before they are. May raise THROTTLING_QUOTA_EXCEEDED."""
 
 
-class _CreationRetries:
+class CreationRetries:
     """Repeats, on the scheduler, the creation of topics whose names are still taken by topics that are being deleted.
 
     A topic leaves the metadata when its deletion starts, but its name is free only when every replica has been deleted.
@@ -130,7 +130,7 @@ class TopicAdmin:
         metadata_cache: MetadataCache,
         purgatory: Purgatory[DelayedOperation],
         *,
-        retries: _CreationRetries | None = None,
+        retries: CreationRetries | None = None,
     ) -> None:
         """With `retries`, `create` waits for the deletion of an earlier topic of the same name."""
         self._retries = retries

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from odradek.broker.coordinator.batch_verification import Question
-from odradek.broker.coordinator.ownership import _retry_delay_ms
+from odradek.broker.coordinator.ownership import retry_delay_ms
 from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.transactions.admin import TransactionAdmin
 from odradek.broker.transactions.config import TransactionConfig
@@ -143,7 +143,7 @@ class TransactionCoordinator:
             prepared = self.store.load(partition, epoch) if self.store.is_committed(partition) else None
         except Exception:
             logger.exception("loading %s-%d failed", TRANSACTION_TOPIC, partition)
-            self._load_later(partition, epoch, _retry_delay_ms(waited_ms))
+            self._load_later(partition, epoch, retry_delay_ms(waited_ms))
             self.on_load(partition)
             return
         if prepared is None:
@@ -292,9 +292,9 @@ class TransactionCoordinator:
         except ApiError as error:
             return dict.fromkeys(wanted, error.code)
 
-    def _confirms(self, question: Question) -> bool:
+    def confirms(self, question: Question) -> bool:
         """Whether `verify_partitions` would find no error. It never waits: False if it cannot tell at once."""
-        metadata = self.store._peek(question.transactional_id)
+        metadata = self.store.peek(question.transactional_id)
         if metadata is None or not metadata.lock.acquire(blocking=False):
             return False
         try:

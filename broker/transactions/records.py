@@ -82,7 +82,7 @@ def decode(key: bytes, value: bytes | None) -> StoredTransaction:
     """
     if value is None:
         return StoredTransaction(_decode_key(key), None)
-    metadata = _decode_metadata(key, value)
+    metadata = decode_metadata(key, value)
     return StoredTransaction(metadata.transactional_id, metadata)
 
 
@@ -95,7 +95,7 @@ def _decode_key(key: bytes) -> str:
     return TransactionLogKey.decode_versioned(key).transactional_id
 
 
-def _decode_metadata(key: bytes, value: bytes) -> TransactionMetadata:
+def decode_metadata(key: bytes, value: bytes) -> TransactionMetadata:
     """A load decodes up to millions of ids without partitions, so those do not go through the protocol's codec."""
     transactional_id = _decode_key(key)
     if (usual := _WITHOUT_PARTITIONS.get(len(value))) is not None:

@@ -19,7 +19,7 @@ from odradek.broker.coordinator.ownership import Owned, Ownership
 from odradek.broker.internal_topic_names import TRANSACTION_TOPIC, partition_for
 from odradek.broker.transactions import records
 from odradek.broker.transactions.config import TransactionConfig
-from odradek.broker.transactions.records import _decode_metadata
+from odradek.broker.transactions.records import decode_metadata
 from odradek.broker.transactions.state import MAY_EXPIRE, PREPARED, TransactionMetadata, TransactionState, Transition
 from odradek.log.config import MAX_INT64
 from odradek.log.producers.producer_entry import TRANSACTION_VERSION_2
@@ -158,14 +158,14 @@ class TransactionStateManager:
             epoch, ids = self._require_owned(transactional_id)
             return epoch, ids.get(transactional_id)
 
-    def _peek(self, transactional_id: str) -> TransactionMetadata | None:
+    def peek(self, transactional_id: str) -> TransactionMetadata | None:
         """`lookup` that never waits. None also if the id is not coordinated here."""
         owned = self._ownership.get(self.partition_of(transactional_id))
         return None if owned is None else owned[1].get(transactional_id)
 
     def busy_with(self, transactional_id: str) -> tuple[TopicPartition, ...] | None:
         """The partitions of an id that would get CONCURRENT_TRANSACTIONS, else None. Lock-free: this is a hint."""
-        metadata = self._peek(transactional_id)
+        metadata = self.peek(transactional_id)
         if metadata is None or (metadata.pending_state is None and metadata.state not in PREPARED):
             return None
         return tuple(metadata.partitions)
@@ -329,7 +329,7 @@ def _take(loaded: Ids, partition: int, record: tuple[bytes | None, bytes | None]
         logger.warning("%s-%d has a record without a key", TRANSACTION_TOPIC, partition)
     elif value is not None:
         try:
-            metadata = _decode_metadata(key, value)
+            metadata = decode_metadata(key, value)
         except records.UnknownKeyVersionError as unknown:
             logger.warning("%s-%d: unknown key version %s skipped", TRANSACTION_TOPIC, partition, unknown)
         else:

@@ -144,7 +144,7 @@ class TransactionVerifier:
             self._count(asked_ms, sum(error is not ErrorCode.NONE for error in verdict.values()))
             question.verdict(verdict)
 
-    def _confirm(self, question: Question) -> None:
+    def confirm(self, question: Question) -> None:
         """Answer a question that nobody had to be asked."""
         self._times.update(0)
         question.verdict({})

@@ -37,7 +37,7 @@ def note_waiting(requests: list[Request]) -> None:
         request.local_done_ns = request.local_done_ns or now
 
 
-def _by_directory(
+def by_directory(
     broker: BrokerContext,
     items: list[T],
     directories_of: Callable[[T], Hashable],

@@ -19,10 +19,10 @@ from odradek.broker.requests._offset_commit.storing import Commits
 from odradek.broker.requests._offset_commit.wire import ParsedCommit, parse_commit
 from odradek.broker.requests._read_ahead import Terms, has_more
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.group_checks import _is_busy
-from odradek.broker.requests.quota_call import QuotaCall, _is_limited
+from odradek.broker.requests.group_checks import is_busy
+from odradek.broker.requests.quota_call import QuotaCall, is_limited
 from odradek.broker.requests.registry import Call
-from odradek.broker.turns.calls import _by_directory, note_waiting, share_time
+from odradek.broker.turns.calls import by_directory, note_waiting, share_time
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.server.request import Request
 
@@ -75,7 +75,7 @@ class OffsetCommitGroups:
                     declined.append(request)
                     continue
                 log, group = log_of(OFFSETS_TOPIC, partition), served(partition, commit.committer.group_id)
-                must_wait = load_of_groups(broker, partition) if group is None else _is_busy(group)
+                must_wait = load_of_groups(broker, partition) if group is None else is_busy(group)
                 if must_wait:
                     declined.append(request)
                 else:
@@ -85,7 +85,7 @@ class OffsetCommitGroups:
         if any(map(has_more, taken)) and not broker.replica_manager.disks.has_several:
             broker.read_ahead.gather(taken, partial(_terms_of, broker), partial(_of_same_group, decisions))
         if len(requests) > 1 and broker.replica_manager.disks.has_several:
-            _by_directory(broker, taken, _directory_of, itemgetter(0), partial(self._commit, decisions, began_ns))
+            by_directory(broker, taken, _directory_of, itemgetter(0), partial(self._commit, decisions, began_ns))
         else:
             self._commit(decisions, began_ns, taken)
         return declined
@@ -126,7 +126,7 @@ def _read_on(broker: BrokerContext, commits: Commits, taken: list[_Taken]) -> No
 
 
 def _terms_of(broker: BrokerContext, taken: _Taken) -> Terms | None:
-    if _is_limited(taken.request, broker.quotas.request):
+    if is_limited(taken.request, broker.quotas.request):
         return None
     per_byte = _KEPT_PER_BYTE + len(taken.commit.committer.group_id) // _MIN_OFFSET_BYTES
     return taken.request.size * per_byte, broker.read_ahead.depth

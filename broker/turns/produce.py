@@ -21,7 +21,7 @@ from odradek.broker.requests._produce.waiting import terms_of
 from odradek.broker.requests._read_ahead import Terms, has_more
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
-from odradek.broker.turns.calls import _by_directory, has_quotas, share_time
+from odradek.broker.turns.calls import by_directory, has_quotas, share_time
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._budget import Budget, TooCostlyError
 from odradek.log.records._expansion import QUICK_LIMIT
@@ -79,7 +79,7 @@ class ProduceGroups:
             broker.read_ahead.gather(checked, self._terms_if_certain, partial(self._admit_next, routes, budget, gate))
         if len(requests) > 1 and broker.replica_manager.disks.has_several:
             serve = partial(self._append, began_ns)
-            _by_directory(broker, checked, _directories_of, _REQUEST, serve, admitted.difference_update)
+            by_directory(broker, checked, _directories_of, _REQUEST, serve, admitted.difference_update)
         else:
             self._append(began_ns, checked)
         return declined

@@ -58,7 +58,7 @@ def _hand_over(waiting: Iterator[Request], postponed: dict[StateSync, None]) -> 
     for request in waiting:
         request.dispatch_again()
     for sync in list(postponed):
-        sync._run_apart()
+        sync.run_apart()
 
 
 def _is_small(request: Request, sessions: ShareSessions) -> bool:

@@ -8,14 +8,14 @@ from dataclasses import replace
 from odradek.controller.zk import paths
 from odradek.controller.zk.ops import Create, Delete, Multi, SetData
 from odradek.controller.zk.payloads import (
+    Eligibility,
     PartitionState,
     PayloadError,
-    _Eligibility,
-    _encode,
-    _int,
-    _int_list,
-    _parse,
+    checked_int,
+    checked_ints,
+    encode_object,
     encode_partition_state,
+    parse_object,
 )
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
@@ -47,7 +47,7 @@ def state_write(partition: TopicPartition, state: PartitionState) -> SetData | M
 
 def encode_eligibility(state: PartitionState) -> bytes:
     """For a state as it is stored. The epochs make it void once a controller that does not know it writes the state."""
-    return _encode(
+    return encode_object(
         {
             "version": 1,
             "leader_epoch": state.leader_epoch,
@@ -62,21 +62,21 @@ def encode_eligibility(state: PartitionState) -> bytes:
     )
 
 
-def decode_eligibility(data: bytes | None, state: PartitionState) -> _Eligibility:
+def decode_eligibility(data: bytes | None, state: PartitionState) -> Eligibility:
     """Empty if it is void or cannot be read, which only makes an election wait for more replicas."""
-    value, what = _parse(data) or {}, "eligible replicas"
+    value, what = parse_object(data) or {}, "eligible replicas"
     if (value.get("leader_epoch"), value.get("partition_epoch")) == (state.leader_epoch, state.partition_epoch):
         with suppress(PayloadError):
-            eligible = tuple(_int_list(value.get("eligible"), what))
-            unclean_epoch = _int(value.get("unclean_epoch"), what)
-            deleted = tuple(_int_list(value.get("deleted", []), what))
-            return _Eligibility(
+            eligible = tuple(checked_ints(value.get("eligible"), what))
+            unclean_epoch = checked_int(value.get("unclean_epoch"), what)
+            deleted = tuple(checked_ints(value.get("deleted", []), what))
+            return Eligibility(
                 eligible,
                 unclean_epoch,
                 is_stored=True,
                 is_restored=value.get("restored") is True,
                 is_declared=value.get("declared") is True,
-                forked_epoch=_int(value.get("forked_epoch", -1), what),
+                forked_epoch=checked_int(value.get("forked_epoch", -1), what),
                 deleted=deleted if len(deleted) == 2 else (),
             )
-    return _Eligibility(is_stored=True)
+    return Eligibility(is_stored=True)

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from odradek.controller.zk import paths
 from odradek.controller.zk.access import ZnodeAccess
 from odradek.controller.zk.ops import Code, Create, GetData, Request, Response, SetData
-from odradek.controller.zk.payloads import _encode, _parse
+from odradek.controller.zk.payloads import encode_object, parse_object
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.plurals import counted
 
@@ -52,7 +52,7 @@ def write_starts(zk: ZnodeAccess, starts: Mapping[TopicPartition, LogStart]) -> 
 
 
 def _write(partition: TopicPartition, start: LogStart, found: Response) -> Request | None:
-    data = _encode({"version": 1, **start._asdict(), "topic_id": start.topic_id.hex()})
+    data = encode_object({"version": 1, **start._asdict(), "topic_id": start.topic_id.hex()})
     if found.stat is None:
         return Create(start_path(partition), data) if found.code is Code.NO_NODE else None
     stored = _decode(found.data)
@@ -81,6 +81,6 @@ def start_path(partition: TopicPartition) -> str:
 def _decode(data: bytes | None) -> LogStart | None:
     """Content that cannot be read deletes nothing."""
     with suppress(KeyError, TypeError, ValueError):
-        value = _parse(data) or {}
+        value = parse_object(data) or {}
         return LogStart(bytes.fromhex(value["topic_id"]), int(value["epoch"]), int(value["offset"]))
     return None

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from odradek.controller.zk.access import ZnodeAccess
-from odradek.controller.zk.payloads import PayloadError, _encode, _parse
+from odradek.controller.zk.payloads import PayloadError, encode_object, parse_object
 
 MACHINES = "/brokers/machines"
 
@@ -37,13 +37,13 @@ def processes_beside(zk: ZnodeAccess, broker: int) -> list[int]:
 def write_machine(zk: ZnodeAccess, processes: Mapping[int, int]) -> None:
     """Stores the broker id of each process number; the first process has the number 0. Raises `ZkError`."""
     path = f"{MACHINES}/{processes[0]}"
-    data = _encode({"version": 1, "processes": {str(number): processes[number] for number in sorted(processes)}})
+    data = encode_object({"version": 1, "processes": {str(number): processes[number] for number in sorted(processes)}})
     zk.create_recursive(path, data, fail_if_exists=False)
     zk.update(path, lambda _: data)
 
 
 def _decode(name: str, data: bytes | None) -> dict[int, int]:
     try:
-        return {int(number): int(broker) for number, broker in (_parse(data) or {})["processes"].items()}
+        return {int(number): int(broker) for number, broker in (parse_object(data) or {})["processes"].items()}
     except (AttributeError, KeyError, TypeError, ValueError):
         raise PayloadError(f"{MACHINES}/{name} cannot be read; delete it, and restart that machine") from None

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from odradek.controller.zk.access import UNFENCED, ZnodeAccess
 from odradek.controller.zk.ops import Create, Delete, SetData, Stat
-from odradek.controller.zk.payloads import BrokerInfo, _encode, _parse
+from odradek.controller.zk.payloads import BrokerInfo, encode_object, parse_object
 from odradek.controller.zk.session import RequestTooLargeError
 from odradek.log.topic_partition import TopicPartition
 
@@ -71,7 +71,7 @@ def record_stop(
     topics: dict[str, list[list[int]]] = {}
     for (topic, number), end in acknowledged.items():
         topics.setdefault(topic, []).append([number, *end])
-    data = _encode({"version": 1, "broker_epoch": broker_epoch, "acknowledged": topics})
+    data = encode_object({"version": 1, "broker_epoch": broker_epoch, "acknowledged": topics})
     try:
         zk.fenced([SetData(_path(broker), data, found.stat.version)], UNFENCED)
     except RequestTooLargeError:
@@ -88,7 +88,7 @@ def _path(broker: int) -> str:
 def _decode(data: bytes | None, stat: Stat) -> Registration:
     """Content that cannot be read counts as none, which only makes the broker's replicas doubt their logs."""
     with suppress(AttributeError, KeyError, TypeError, ValueError):
-        value = _parse(data) or {}
+        value = parse_object(data) or {}
         acknowledged = {
             TopicPartition(topic, int(number)): LogEnd(int(epoch), int(offset))
             for topic, rows in value["acknowledged"].items()

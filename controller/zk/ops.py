@@ -40,7 +40,7 @@ class Stat:
     ephemeral_owner: int = 0
     cversion: int = 0
     pzxid: int = 0
-    _children: int = 0
+    child_count: int = 0
     mtime: int = 0
 
 

@@ -32,11 +32,11 @@ class PayloadError(ValueError):
 _ENCODER = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False)
 
 
-def _encode(value: Mapping[str, Any]) -> bytes:
+def encode_object(value: Mapping[str, Any]) -> bytes:
     return _ENCODER.encode(value).encode()
 
 
-def _parse(data: bytes | None) -> dict[str, Any] | None:
+def parse_object(data: bytes | None) -> dict[str, Any] | None:
     """The JSON object in `data`, or None if there is none."""
     if not data:
         return None
@@ -48,8 +48,8 @@ def _parse(data: bytes | None) -> dict[str, Any] | None:
 
 
 def _parse_leading(data: bytes | None, decode: Callable[[bytes], object]) -> dict[str, Any] | None:
-    """Like `_parse`, but ignores text after an object that `decode` accepts, as Kafka does."""
-    value = _parse(data)
+    """Like `parse_object`, but ignores text after an object that `decode` accepts, as Kafka does."""
+    value = parse_object(data)
     if value is not None or not data:
         return value
     try:
@@ -64,20 +64,20 @@ def _parse_leading(data: bytes | None, decode: Callable[[bytes], object]) -> dic
 
 
 def _require_object(data: bytes | None, what: str) -> dict[str, Any]:
-    value = _parse(data)
+    value = parse_object(data)
     if value is None:
         raise PayloadError(f"{what}: not a JSON object: {data!r}")
     return value
 
 
-def _int(value: Any, what: str) -> int:
+def checked_int(value: Any, what: str) -> int:
     if isinstance(value, bool) or not isinstance(value, int):
         raise PayloadError(f"{what}: expected an integer, found {value!r}")
     return value
 
 
-def _int_list(value: Any, what: str) -> list[int]:
-    return [_int(item, what) for item in _list(value, what)]
+def checked_ints(value: Any, what: str) -> list[int]:
+    return [checked_int(item, what) for item in _list(value, what)]
 
 
 def _str(value: Any, what: str) -> str:
@@ -161,21 +161,21 @@ def encode_broker(broker: BrokerInfo, version: int, timestamp_ms: int) -> bytes:
         }
     if version >= 5:
         value["features"] = {name: dict(levels) for name, levels in broker.features.items()}
-    return _encode(value)
+    return encode_object(value)
 
 
 def decode_broker(broker_id: int, data: bytes | None, epoch: int = -1) -> BrokerInfo:
     """Parse a registration of any version from 1 on. Raises `PayloadError`."""
     what = f"registration of broker {broker_id}"
     value = _require_object(data, what)
-    version = _int(_required(value, "version", what), what)
+    version = checked_int(_required(value, "version", what), what)
     if version < 1:
         raise PayloadError(f"{what}: unsupported version {version}")
-    jmx_port = _int(_required(value, "jmx_port", what), what)
+    jmx_port = checked_int(_required(value, "jmx_port", what), what)
     rack = value.get("rack")
     if version == 1:
         host = _str(_required(value, "host", what), what)
-        port = _int(_required(value, "port", what), what)
+        port = checked_int(_required(value, "port", what), what)
         endpoint = EndPoint("PLAINTEXT", host, port, "PLAINTEXT")
         return BrokerInfo(broker_id, (endpoint,), rack if isinstance(rack, str) else None, {}, jmx_port, epoch)
     protocols = value.get("listener_security_protocol_map")
@@ -187,7 +187,7 @@ def decode_broker(broker_id: int, data: bytes | None, epoch: int = -1) -> Broker
     if len(set(names)) != len(names):
         raise PayloadError(f"{what}: more than one endpoint for a listener: {names}")
     features = {
-        name: {key: _int(level, what) for key, level in _object(levels, what).items()}
+        name: {key: checked_int(level, what) for key, level in _object(levels, what).items()}
         for name, levels in _object(value.get("features") or {}, what).items()
     }
     return BrokerInfo(broker_id, endpoints, None if rack is None else _str(rack, what), features, jmx_port, epoch)
@@ -216,7 +216,7 @@ class ControllerZnode:
 
 
 def encode_controller(broker_id: int, timestamp_ms: int, kraft_epoch: int = -1) -> bytes:
-    return _encode(
+    return encode_object(
         {"version": 2, "brokerid": broker_id, "timestamp": str(timestamp_ms), "kraftControllerEpoch": kraft_epoch}
     )
 
@@ -226,8 +226,8 @@ def decode_controller(data: bytes | None) -> ControllerZnode | None:
     value = _parse_leading(data, decode_controller)
     if value is None:
         return None
-    broker_id = _int(_required(value, "brokerid", "/controller"), "/controller")
-    return ControllerZnode(broker_id, _int(value.get("kraftControllerEpoch", -1), "/controller"))
+    broker_id = checked_int(_required(value, "brokerid", "/controller"), "/controller")
+    return ControllerZnode(broker_id, checked_int(value.get("kraftControllerEpoch", -1), "/controller"))
 
 
 # -- /brokers/topics/T ---------------------------------------------------------------------------------------------
@@ -280,7 +280,7 @@ def encode_topic(topic: TopicZnode) -> bytes:
     value["partitions"] = {str(partition): list(entry.replicas) for partition, entry in items}
     value["adding_replicas"] = {str(partition): list(entry.adding) for partition, entry in items if entry.adding}
     value["removing_replicas"] = {str(partition): list(entry.removing) for partition, entry in items if entry.removing}
-    return _encode(value)
+    return encode_object(value)
 
 
 def decode_topic(name: str, data: bytes | None) -> TopicZnode:
@@ -306,7 +306,7 @@ def _lists(value: Any, what: str) -> dict[int, tuple[int, ...]]:
         return {}
     try:
         return {
-            int(partition): tuple(_int_list(replicas, what)) for partition, replicas in _object(value, what).items()
+            int(partition): tuple(checked_ints(replicas, what)) for partition, replicas in _object(value, what).items()
         }
     except ValueError as error:
         raise PayloadError(f"{what}: {error}") from error
@@ -321,7 +321,7 @@ _STATES = 1024
 
 
 @dataclass(frozen=True, slots=True)
-class _Eligibility:
+class Eligibility:
     """What Kafka's state znode cannot hold. It is stored in a child of that znode, unless it is empty."""
 
     replicas: tuple[int, ...] = ()
@@ -356,10 +356,10 @@ class PartitionState:
     controller_epoch: int
     recovery_state: int = RECOVERED
     partition_epoch: int = 0
-    _eligibility: _Eligibility = field(default=_Eligibility(), repr=False)
+    _eligibility: Eligibility = field(default=Eligibility(), repr=False)
 
     @property
-    def eligibility(self) -> _Eligibility:
+    def eligibility(self) -> Eligibility:
         return self._eligibility
 
 
@@ -374,7 +374,7 @@ def encode_partition_state(state: PartitionState) -> bytes:
     }
     if state.recovery_state != RECOVERED:
         value["leader_recovery_state"] = state.recovery_state
-    return _encode(value)
+    return encode_object(value)
 
 
 @lru_cache(maxsize=_STATES)
@@ -385,11 +385,11 @@ def decode_partition_state(data: bytes | None, version: int) -> PartitionState |
         return None
     what = "partition state"
     return PartitionState(
-        leader=_int(_required(value, "leader", what), what),
-        leader_epoch=_int(_required(value, "leader_epoch", what), what),
-        isr=tuple(_int_list(_required(value, "isr", what), what)),
-        controller_epoch=_int(_required(value, "controller_epoch", what), what),
-        recovery_state=_int(value.get("leader_recovery_state", RECOVERED), what),
+        leader=checked_int(_required(value, "leader", what), what),
+        leader_epoch=checked_int(_required(value, "leader_epoch", what), what),
+        isr=tuple(checked_ints(_required(value, "isr", what), what)),
+        controller_epoch=checked_int(_required(value, "controller_epoch", what), what),
+        recovery_state=checked_int(value.get("leader_recovery_state", RECOVERED), what),
         partition_epoch=version,
     )
 
@@ -398,7 +398,7 @@ def decode_partition_state(data: bytes | None, version: int) -> PartitionState |
 
 
 def encode_config(config: Mapping[str, str]) -> bytes:
-    return _encode({"version": 1, "config": dict(config)})
+    return encode_object({"version": 1, "config": dict(config)})
 
 
 def decode_config(data: bytes | None, *, strict: bool = False) -> dict[str, str]:
@@ -416,7 +416,7 @@ _CONFIG_TYPES = ("topics", "clients", "users", "brokers", "ips", "groups", "clie
 
 
 def encode_config_change(entity_path: str) -> bytes:
-    return _encode({"version": 2, "entity_path": entity_path})
+    return encode_object({"version": 2, "entity_path": entity_path})
 
 
 def decode_config_change(data: bytes | None) -> str | None:
@@ -428,7 +428,7 @@ def decode_config_change(data: bytes | None) -> str | None:
     if value is None:
         return None
     what = "config change notification"
-    version = _int(_required(value, "version", what), what)
+    version = checked_int(_required(value, "version", what), what)
     if version == 1:
         entity_type = _str(_required(value, "entity_type", what), what)
         if entity_type not in ("topics", "clients"):
@@ -450,7 +450,7 @@ def decode_config_change(data: bytes | None) -> str | None:
 
 def encode_partitions(partitions: Sequence[TopicPartition]) -> bytes:
     """The content of an ISR change notification and of `/admin/preferred_replica_election`."""
-    return _encode(
+    return encode_object(
         {"version": 1, "partitions": [{"topic": item.topic, "partition": item.partition} for item in partitions]}
     )
 
@@ -463,23 +463,25 @@ def decode_partitions(data: bytes | None) -> list[TopicPartition]:
     what = "partition list"
     entries = [_object(item, what) for item in _list(_required(value, "partitions", what), what)]
     return [
-        TopicPartition(_str(_required(item, "topic", what), what), _int(_required(item, "partition", what), what))
+        TopicPartition(
+            _str(_required(item, "topic", what), what), checked_int(_required(item, "partition", what), what)
+        )
         for item in entries
     ]
 
 
 def encode_log_dir_event(broker_id: int) -> bytes:
-    return _encode({"version": 1, "broker": broker_id, "event": 1})
+    return encode_object({"version": 1, "broker": broker_id, "event": 1})
 
 
 def decode_log_dir_event(data: bytes | None) -> int | None:
     """The broker whose log directory failed; None if the content is no JSON."""
     value = _parse_leading(data, decode_log_dir_event)
-    return None if value is None else _int(_required(value, "broker", "log dir event"), "log dir event")
+    return None if value is None else checked_int(_required(value, "broker", "log dir event"), "log dir event")
 
 
 def encode_reassignment(partitions: Mapping[TopicPartition, Sequence[int]]) -> bytes:
-    return _encode(
+    return encode_object(
         {
             "version": 1,
             "partitions": [
@@ -503,8 +505,8 @@ def decode_reassignment(data: bytes | None) -> dict[TopicPartition, tuple[int, .
     for item in _list(value.get("partitions") or [], what):
         if not isinstance(item, dict) or not set(item) <= {"topic", "partition", "replicas"}:
             raise PayloadError(f"{what}: unexpected entry {item!r}")
-        partition = TopicPartition(_str(item.get("topic"), what), _int(item.get("partition", 0), what))
-        result[partition] = tuple(_int_list(item.get("replicas") or [], what))
+        partition = TopicPartition(_str(item.get("topic"), what), checked_int(item.get("partition", 0), what))
+        result[partition] = tuple(checked_ints(item.get("replicas") or [], what))
     return result
 
 
@@ -512,7 +514,7 @@ def decode_reassignment(data: bytes | None) -> dict[TopicPartition, tuple[int, .
 
 
 def encode_cluster_id(cluster_id: str) -> bytes:
-    return _encode({"version": "1", "id": cluster_id})
+    return encode_object({"version": "1", "id": cluster_id})
 
 
 def decode_cluster_id(data: bytes | None) -> str:
@@ -534,7 +536,7 @@ class ProducerIdBlock:
 
 
 def encode_producer_id_block(block: ProducerIdBlock) -> bytes:
-    return _encode(
+    return encode_object(
         {
             "version": 1,
             "broker": block.broker_id,
@@ -555,7 +557,7 @@ def decode_producer_id_block(data: bytes | None) -> ProducerIdBlock | None:
         last = int(_str(_required(value, "block_end", what), what))
     except ValueError as error:
         raise PayloadError(f"{what}: {error}") from error
-    return ProducerIdBlock(_int(_required(value, "broker", what), what), first, last)
+    return ProducerIdBlock(checked_int(_required(value, "broker", what), what), first, last)
 
 
 @dataclass(frozen=True, slots=True)
@@ -573,23 +575,23 @@ def encode_feature(feature: FeatureZnode) -> bytes:
         levels[name] = {"max_version_level": level}
         if feature.version == 1:
             levels[name]["min_version_level"] = level
-    return _encode({"version": feature.version, "status": 1 if feature.enabled else 0, "features": levels})
+    return encode_object({"version": feature.version, "status": 1 if feature.enabled else 0, "features": levels})
 
 
 def decode_feature(data: bytes | None) -> FeatureZnode:
     """Raises `PayloadError` for anything but a valid version 1 or 2."""
     what = "/feature"
     value = _require_object(data, what)
-    version = _int(_required(value, "version", what), what)
+    version = checked_int(_required(value, "version", what), what)
     if version not in (1, 2):
         raise PayloadError(f"{what}: unsupported version {version}")
-    status = _int(_required(value, "status", what), what)
+    status = checked_int(_required(value, "status", what), what)
     if status not in (0, 1):
         raise PayloadError(f"{what}: unknown status {status}")
     levels: dict[str, int] = {}
     for name, item in _object(_required(value, "features", what), what).items():
-        level = _int(_required(_object(item, what), "max_version_level", what), what)
-        if level < 1 or (version == 1 and not 1 <= _int(item.get("min_version_level", 1), what) <= level):
+        level = checked_int(_required(_object(item, what), "max_version_level", what), what)
+        if level < 1 or (version == 1 and not 1 <= checked_int(item.get("min_version_level", 1), what) <= level):
             raise PayloadError(f"{what}: invalid levels of {name}: {item!r}")
         levels[name] = level
     return FeatureZnode(version, status == 1, levels)

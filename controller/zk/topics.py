@@ -118,7 +118,7 @@ class TopicZnodes(ZnodeAccess):
                 continue
             if state is not None:
                 states[partition] = state, item[1].mzxid
-                if item[1]._children:
+                if item[1].child_count:
                     parents.append(partition)
         for partition, item in zip(parents, self.read_all([eligibility_path(each) for each in parents]), strict=True):
             if item is not None:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from odradek.log._remote.layout import Place, id_text
 from odradek.log._remote.manifest import UNCLAIMED, Manifest
-from odradek.log._remote.manifest_format import _decode, _encode
+from odradek.log._remote.manifest_format import decode_checked, encode_checked
 from odradek.log._remote.store import Damaged, NotFound, Store, StoreError
 from odradek.log.config import LogConfig
 
@@ -149,7 +149,7 @@ def load_intent(store: Store, place: Place) -> Recorded:
         stored = store.get(key)
     except NotFound:
         return Recorded(Intent(), None)
-    content = _decode(stored.data, key)
+    content = decode_checked(stored.data, key)
     if content.get("key") != key:
         raise Damaged(f"{key} belongs to another partition")
     known = {each.name: content[each.name] for each in fields(Intent) if each.name in content}
@@ -172,7 +172,7 @@ def save_intent(store: Store, place: Place, intent: Intent, version: str | None)
     """Replace the intent that has `version`, or create it. Raises `Conflict` and `StoreError`."""
     intent = replace(intent, serial=intent.serial + 1)
     content = {each.name: getattr(intent, each.name) for each in fields(intent)}
-    data = _encode({**content, "configs": dict(intent.configs), "key": place.intent_key})
+    data = encode_checked({**content, "configs": dict(intent.configs), "key": place.intent_key})
     return Recorded(intent, store.replace(place.intent_key, data, version))
 
 

@@ -63,7 +63,7 @@ def roll_if_due(log: PartitionLog) -> bool:
         if log.offline or log.config.remote_log_copy_disable:
             return False
         active, now_ms = log.active_segment, log.env.clock.wall_ms()
-        since_ms = active._written_since_ms(now_ms)
+        since_ms = active.written_since_ms(now_ms)
         if since_ms is None or now_ms - since_ms <= log.config.max_segment_ms - active.jitter_ms:
             return False
         log.roll()
@@ -77,7 +77,7 @@ def upload_lag_ms(log: PartitionLog, manifest: Manifest) -> int:
     if segment is None or start >= log.log_end_offset:
         return 0
     try:
-        since_ms = segment._written_since_ms(now_ms)
+        since_ms = segment.written_since_ms(now_ms)
     except (OSError, EOFError, LogError):
         return 0  # it has just been deleted, or the upload reports the error
     if since_ms is None:

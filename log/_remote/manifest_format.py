@@ -53,7 +53,7 @@ def save(store: Store, place: Place, manifest: Manifest, version: str | None, ch
     first = manifest.position_of(manifest.pages[-1].end_offset) if manifest.pages else 0
     while len(manifest.segments) - first > PAGE_SEGMENTS:
         listed = manifest.segments[first : first + PAGE_SEGMENTS]
-        name, data = new_name(PAGE, max(manifest.leader_epoch, 0), chance), _encode({"segments": listed})
+        name, data = new_name(PAGE, max(manifest.leader_epoch, 0), chance), encode_checked({"segments": listed})
         store.put(place.key(name, LIST_FILE), data)
         manifest = replace(manifest, pages=(*manifest.pages, Page(name, listed[-1].end_offset, crc32c(data))))
         first += PAGE_SEGMENTS
@@ -100,7 +100,7 @@ def _read_page(store: Store, place: Place, page: Page) -> list[Segment]:
     data = store.get(key).data
     if crc32c(data) != page.checksum:
         raise Damaged(f"{key} has a wrong checksum")
-    return [Segment(*row) for row in _decode(data, key)["segments"]]
+    return [Segment(*row) for row in decode_checked(data, key)["segments"]]
 
 
 def _checked(manifest: Manifest, key: str) -> Manifest:
@@ -114,11 +114,11 @@ def _checked(manifest: Manifest, key: str) -> Manifest:
 
 def _encode_manifest(manifest: Manifest, place: Place) -> bytes:
     content = {each.name: getattr(manifest, each.name) for each in fields(manifest)}
-    return _encode({**content, "configs": dict(manifest.configs), "key": place.manifest_key})
+    return encode_checked({**content, "configs": dict(manifest.configs), "key": place.manifest_key})
 
 
 def _decode_manifest(data: bytes, place: Place, key: str) -> Manifest:
-    content = _decode(data, key)
+    content = decode_checked(data, key)
     if content.pop("key", None) != place.manifest_key:
         raise Damaged(f"{key} belongs to another partition")
     try:
@@ -133,12 +133,12 @@ def _canonical(content: object) -> bytes:
     return json.dumps(content, sort_keys=True, separators=(",", ":")).encode()
 
 
-def _encode(content: dict[str, Any]) -> bytes:
+def encode_checked(content: dict[str, Any]) -> bytes:
     body = _canonical(content)
     return b'{"format":%d,"crc32c":%d,"content":%b}' % (FORMAT, crc32c(body), body)
 
 
-def _decode(data: bytes, key: str) -> dict[str, Any]:
+def decode_checked(data: bytes, key: str) -> dict[str, Any]:
     try:
         envelope = json.loads(data)
         if envelope["format"] != FORMAT:

@@ -14,8 +14,8 @@ from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, Place, part_fi
 from odradek.log._remote.manifest import NO_ABORT, Manifest, Segment
 from odradek.log._remote.segment_index import Chunk, SegmentIndex, decode_index
 from odradek.log._remote.store import Damaged, Store
-from odradek.log.files.txn_index import AbortedTxn, _ends_search
-from odradek.log.partition.offset_lookup import _first_record
+from odradek.log.files.txn_index import AbortedTxn, ends_search
+from odradek.log.partition.offset_lookup import first_record
 from odradek.log.partition.offset_metadata import TimestampAndOffset
 from odradek.log.records.checksum import crc32c
 
@@ -100,7 +100,7 @@ class Reader:
                 for txn in islice(aborted, bisect_left(aborted, start, key=attrgetter("last_offset")), None):
                     if txn.first_offset < end:
                         found.append(txn)
-                    if _ends_search(txn, end):
+                    if ends_search(txn, end):
                         return found
             if segment.stable_offset >= end:
                 break
@@ -123,7 +123,7 @@ class Reader:
             if chunk.max_timestamp >= timestamp:
                 for _, batch in batches_in(self.read(place, segment, [chunk])):
                     is_candidate = batch.max_timestamp >= timestamp and batch.last_offset >= start
-                    if is_candidate and (found := _first_record(batch, timestamp, start)):
+                    if is_candidate and (found := first_record(batch, timestamp, start)):
                         return found
         return None
 

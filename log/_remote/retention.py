@@ -22,12 +22,12 @@ from odradek.log.files.segment import LogSegment
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.retention import (
-    _older_than,
-    _sync_start_for_deletion,
     deletable,
     delete_oldest,
+    older_than,
     over_size,
     retained_from_ms,
+    sync_start_for_deletion,
 )
 
 
@@ -215,7 +215,7 @@ def _expired(log: PartitionLog) -> list[LogSegment]:
     by_size = deletable(log, over_size(log, config.local_size_limit))
     # Size goes first, as in total retention: an old segment behind younger ones goes when those have gone.
     kept_from = _end_of(log, by_size[-1]) if by_size else -1
-    is_old = _older_than(log, config.local_age_limit_ms, partial(_local_from_ms, config))
+    is_old = older_than(log, config.local_age_limit_ms, partial(_local_from_ms, config))
     return deletable(log, lambda each, after: each.base_offset < kept_from or each.size == 0 or is_old(each, after))
 
 
@@ -252,5 +252,5 @@ def _sync_state(log: PartitionLog, start: int, truncations: int) -> bool:
         if log.offline or log.local.truncations != truncations:
             return False
         log.producers.sync_snapshot(start)
-        _sync_start_for_deletion(log, start)
+        sync_start_for_deletion(log, start)
     return True

@@ -9,7 +9,7 @@ from itertools import chain
 
 from odradek.log.cleaner.cleanable import LogToClean
 from odradek.log.cleaner.output import new_cleaned_segment, open_cleaned_segment, split_live_segment
-from odradek.log.cleaner.passes import CleaningPasses, Progress, Replace, _read_segment
+from odradek.log.cleaner.passes import CleaningPasses, Progress, Replace, read_segment
 from odradek.log.cleaner.plan import CleaningPlan, plan_cleaning
 from odradek.log.cleaner.survivors import CleanerStats
 from odradek.log.cleaner.swap import replace_segments
@@ -129,5 +129,5 @@ class Cleaner:
         following = log.local.segments.higher(segment.base_offset)
         offsets = range(segment.base_offset, log.log_end_offset if following is None else following.base_offset)
         progress = partial(self._progress, log)
-        found = _read_segment(segment.records, range(segment.size), offsets, self._io_buffer_size, progress)
+        found = read_segment(segment.records, range(segment.size), offsets, self._io_buffer_size, progress)
         return chain.from_iterable(found)

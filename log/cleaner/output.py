@@ -33,7 +33,7 @@ def write_batch(target: LogSegment, batch: RecordBatch | LegacyBatch, data: Buff
     target.append(first, last, batch.max_timestamp, last, data)
 
 
-def _write_all(target: LogSegment, found: Scan, kept: Iterable[tuple[int, bytes | memoryview]]) -> int:
+def write_all(target: LogSegment, found: Scan, kept: Iterable[tuple[int, bytes | memoryview]]) -> int:
     """`write_batch` for the remains of a scan's batches, by their indexes. Returns the bytes written.
 
     The batches between two index entries share one write.

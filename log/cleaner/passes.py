@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 
 from odradek.log.cleaner.offset_map import OffsetMap
-from odradek.log.cleaner.output import _write_all, new_cleaned_segment
+from odradek.log.cleaner.output import new_cleaned_segment, write_all
 from odradek.log.cleaner.plan import CleaningPlan, DirtySegment, SourceSegment, group_segments
 from odradek.log.cleaner.survivors import CleanerStats, RetentionRules
 from odradek.log.cleaner.transactions import CleanedTransactions
@@ -32,7 +32,7 @@ Replace = Callable[[int, Sequence[int]], None]
 """Told the base offset of finished `.cleaned` files, and of the segments whose place they take."""
 
 
-def _read_segment(
+def read_segment(
     records: FileRecords, positions: range, offsets: range, read_bytes: int, progress: Progress
 ) -> Iterator[Scan]:
     """The verified batches that fill `positions`. Raises CorruptRecordError, since what is not read is not kept.
@@ -137,7 +137,7 @@ class CleaningPasses:
     def _scans(self, path: str, position: int, size: int) -> Iterator[Scan]:
         records = FileRecords(path)
         try:
-            yield from _read_segment(
+            yield from read_segment(
                 records, range(position, size), self._offsets[path], self._plan.io_buffer_size, self._progress
             )
         finally:
@@ -180,6 +180,6 @@ class CleaningPasses:
     def _clean_segment(self, source: SourceSegment, target: LogSegment, rules: RetentionRules) -> None:
         for found in self._scans(source.path, 0, source.size):
             self.stats.bytes_read += len(found.data)
-            if written := _write_all(target, found, rules.clean_all(found)):
+            if written := write_all(target, found, rules.clean_all(found)):
                 self.stats.bytes_written += written
                 self._progress(written)

@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from odradek.log.files.checkpoint import _read_checked, _write_checked, fsync_directory
+from odradek.log.files.checkpoint import fsync_directory, read_checked, write_checked
 from odradek.log.files.handles import unlink_if_exists
 
 DAMAGE_FILE = "damaged-offsets"
@@ -30,7 +30,7 @@ class Damage(NamedTuple):
 
 def read_damage(directory: str) -> tuple[Damage, ...]:
     """Empty if the file is itself damaged: the checks find the same again. Raises `OSError`."""
-    rows = (line.split(" ", 4) for line in _read_checked(os.path.join(directory, DAMAGE_FILE)) or ())
+    rows = (line.split(" ", 4) for line in read_checked(os.path.join(directory, DAMAGE_FILE)) or ())
     return tuple(Damage(int(base), int(first), int(last), why, int(since)) for base, first, last, since, why in rows)
 
 
@@ -41,6 +41,6 @@ def write_damage(directory: str, damage: Iterable[Damage]) -> None:
         f"{d.segment} {d.first_offset} {d.last_offset} {d.undecided_from} {' '.join(d.reason.split())}" for d in damage
     ]
     if lines:
-        _write_checked(path, lines)
+        write_checked(path, lines)
     elif unlink_if_exists(path):
         fsync_directory(directory)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 
 from odradek.log._disk import watched
-from odradek.log.files.checkpoint import _read_checked, _write_checked, fsync_directory
+from odradek.log.files.checkpoint import fsync_directory, read_checked, write_checked
 from odradek.log.files.handles import unlink_if_exists
 
 MISSING_FRONT = "missing-log-front"
@@ -20,7 +20,7 @@ NO_FRONT = range(0)
 def read_missing_front(directory: str) -> range | None:
     """Empty without the file, and None if it is damaged."""
     path = os.path.join(directory, MISSING_FRONT)
-    lines = _read_checked(path)
+    lines = read_checked(path)
     if lines is None:
         return None if watched(os.path.exists, path) else NO_FRONT
     return range(int(lines[0]), int(lines[1]))
@@ -29,6 +29,6 @@ def read_missing_front(directory: str) -> range | None:
 def write_missing_front(directory: str, offsets: range) -> None:
     path = os.path.join(directory, MISSING_FRONT)
     if offsets:
-        _write_checked(path, [str(offsets.start), str(offsets.stop)])
+        write_checked(path, [str(offsets.start), str(offsets.stop)])
     elif unlink_if_exists(path):
         fsync_directory(directory)

@@ -13,10 +13,10 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from odradek.log._disk import full_sync
-from odradek.log.files.checkpoint import _checked_text, _read_checked, fsync_directory
+from odradek.log.files.checkpoint import checked_text, fsync_directory, read_checked
 from odradek.log.files.handles import unlink_if_exists, write_fully
 from odradek.log.files.names import DELETED_SUFFIX, is_of_segment, offset_file, offset_of
-from odradek.log.files.spare_descriptors import _opened
+from odradek.log.files.spare_descriptors import opened_with_spare
 
 # Kafka and earlier releases change segments without regard to seals, and remove `.deleted` files when they start.
 SEAL_SUFFIX = ".seal" + DELETED_SUFFIX
@@ -50,7 +50,7 @@ def is_seal(name: str) -> bool:
 
 def read_seal(directory: str, base_offset: int) -> Seal | None:
     """None if it is missing or damaged."""
-    lines = _read_checked(offset_file(directory, base_offset, SEAL_SUFFIX))
+    lines = read_checked(offset_file(directory, base_offset, SEAL_SUFFIX))
     return None if lines is None else Seal(*map(int, lines[: len(Seal._fields)]))
 
 
@@ -71,14 +71,19 @@ def lost_bases(bases: Collection[int], seals: Mapping[int, Seal], start_offset: 
 
 
 def write_seal(directory: str, base_offset: int, seal: Seal) -> None:
-    with _opened(offset_file(directory, base_offset, SEAL_SUFFIX), os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
-        write_fully(fd, _checked_text(map(str, seal)))
+    with opened_with_spare(
+        offset_file(directory, base_offset, SEAL_SUFFIX), os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+    ) as fd:
+        write_fully(fd, checked_text(map(str, seal)))
 
 
 def sync_seals(directory: str, base_offsets: Iterable[int]) -> None:
     """Those that exist."""
     for base in base_offsets:
-        with suppress(FileNotFoundError), _opened(offset_file(directory, base, SEAL_SUFFIX), os.O_WRONLY) as fd:
+        with (
+            suppress(FileNotFoundError),
+            opened_with_spare(offset_file(directory, base, SEAL_SUFFIX), os.O_WRONLY) as fd,
+        ):
             full_sync(fd)
     fsync_directory(directory)
 

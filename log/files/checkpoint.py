@@ -15,7 +15,7 @@ from odradek.log._disk import full_sync, watched, watched_close, watched_read
 from odradek.log.errors import CorruptCheckpointError, StorageError
 from odradek.log.files._read_errors import read_file
 from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
-from odradek.log.files.spare_descriptors import _opened, open_with_spare, with_spare
+from odradek.log.files.spare_descriptors import open_with_spare, opened_with_spare, with_spare
 from odradek.log.records.checksum import crc32c
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer._traced_lock import TracedLock
@@ -27,7 +27,7 @@ T = TypeVar("T")
 _NUMBER = re.compile(r"[+-]?[0-9]{1,20}")
 
 CHECKPOINT_VERSION = 0
-_RECORDED_START = "recorded-log-start"
+RECORDED_START = "recorded-log-start"
 
 RECOVERY_POINT_CHECKPOINT = "recovery-point-offset-checkpoint"
 LOG_START_OFFSET_CHECKPOINT = "log-start-offset-checkpoint"
@@ -52,7 +52,7 @@ def fsync_directory(path: str | os.PathLike[str]) -> None:
     """Makes the names in a directory durable, except on Windows, which has no such call. Raises OSError."""
     if IS_WINDOWS:
         return
-    with _opened(path, os.O_RDONLY | os.O_DIRECTORY) as fd:
+    with opened_with_spare(path, os.O_RDONLY | os.O_DIRECTORY) as fd:
         full_sync(fd)
 
 
@@ -67,7 +67,7 @@ def replace_file(
     """
     path = os.fspath(path)
     temporary = path + ".tmp"
-    with _opened(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
+    with opened_with_spare(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
         try:
             write_fully(fd, data)
             if sync:
@@ -188,10 +188,10 @@ class OffsetCheckpoint:
 
     def read_intact(self) -> dict[TopicPartition, int]:
         """As `read`, but a damaged file has no entries: each reader is safe without them. Raises StorageError."""
-        return dict(_intact_entries(self._file))
+        return dict(intact_entries(self._file))
 
 
-def _intact_entries(file: CheckpointFile[T]) -> list[T]:
+def intact_entries(file: CheckpointFile[T]) -> list[T]:
     """A damaged file is emptied, since Kafka would not start with it."""
     try:
         return file.read()
@@ -221,24 +221,24 @@ def parse_integer(text: str, bits: int) -> int:
     return number
 
 
-def _read_start(directory: str) -> int | None:
+def read_start(directory: str) -> int | None:
     """The offset in the file of a partition directory; None without one. Raises `StorageError`."""
-    return min(_intact_entries(_start_file(directory)), default=None)
+    return min(intact_entries(start_file(directory)), default=None)
 
 
-def _write_start(directory: str, offset: int) -> None:
+def write_start(directory: str, offset: int) -> None:
     """Have the file hold `offset`, durably. Raises `StorageError`."""
-    if _read_start(directory) != offset:
-        _start_file(directory).write([offset])
+    if read_start(directory) != offset:
+        start_file(directory).write([offset])
 
 
-def _remove_start(directory: str) -> None:
+def remove_start(directory: str) -> None:
     """The log begins in its first segment again. Raises `OSError`."""
     if unlink_if_exists(os.path.join(directory, START_CHECKPOINT)):
         fsync_directory(directory)
 
 
-def _start_file(directory: str) -> CheckpointFile[int]:
+def start_file(directory: str) -> CheckpointFile[int]:
     return CheckpointFile(os.path.join(directory, START_CHECKPOINT), str, _parse_start, os.path.dirname(directory))
 
 
@@ -250,18 +250,18 @@ def _parse_start(fields: list[str]) -> int:
     return offset
 
 
-def _write_checked(path: str, lines: Iterable[str]) -> None:
+def write_checked(path: str, lines: Iterable[str]) -> None:
     """Replace a file durably: a version line, `lines`, and the CRC-32C of all that. Raises `OSError`."""
-    replace_file(path, _checked_text(lines))
+    replace_file(path, checked_text(lines))
 
 
-def _checked_text(lines: Iterable[str]) -> bytes:
+def checked_text(lines: Iterable[str]) -> bytes:
     data = "".join(f"{line}\n" for line in (CHECKPOINT_VERSION, *lines)).encode()
     return b"%s%08x\n" % (data, crc32c(data))
 
 
-def _read_checked(path: str) -> list[str] | None:
-    """The lines that `_write_checked` was given; None if the file is missing or damaged. Raises `OSError`."""
+def read_checked(path: str) -> list[str] | None:
+    """The lines that `write_checked` was given; None if the file is missing or damaged. Raises `OSError`."""
     try:
         content = read_file(path) or b""
     except FileNotFoundError:
@@ -273,13 +273,13 @@ def _read_checked(path: str) -> list[str] | None:
     return data.decode().splitlines()[1:]
 
 
-def _read_recorded_start(directory: str) -> tuple[int, int]:
+def read_recorded_start(directory: str) -> tuple[int, int]:
     """Where retention or DeleteRecords last moved the start of a log, 0 without a record; and its leader epoch then."""
-    offset, epoch = _read_checked(os.path.join(directory, _RECORDED_START)) or (0, -1)
+    offset, epoch = read_checked(os.path.join(directory, RECORDED_START)) or (0, -1)
     return int(offset), int(epoch)
 
 
-def _write_recorded_start(directory: str, offset: int, leader_epoch: int | None) -> None:
-    _write_checked(
-        os.path.join(directory, _RECORDED_START), [str(offset), str(-1 if leader_epoch is None else leader_epoch)]
+def write_recorded_start(directory: str, offset: int, leader_epoch: int | None) -> None:
+    write_checked(
+        os.path.join(directory, RECORDED_START), [str(offset), str(-1 if leader_epoch is None else leader_epoch)]
     )

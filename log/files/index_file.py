@@ -82,7 +82,7 @@ class IndexFile(MovableFile):
         """The file's length, preallocated tail included."""
         return self._length
 
-    def _is_cut(self) -> bool:
+    def is_cut(self) -> bool:
         """Whether the file has become shorter than it was written, so that it cannot be mapped. Raises `OSError`."""
         with self._lock, suppress(FileNotFoundError):
             return watched(os.stat, self.path).st_size < self._length

@@ -25,7 +25,7 @@ INDEX_SUFFIXES = (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX)
 
 CLEAN_SHUTDOWN_FILE = ".kafka_cleanshutdown"
 LOCK_FILE = ".lock"
-_DELETION_MARKER = ".odradek_deleted"
+DELETION_MARKER = ".odradek_deleted"
 """An empty file in the directory of a deleted log, which Windows has not let the broker rename yet."""
 MAX_NAME = 255
 _OFFSET_DIGITS, _MAX_OFFSET = 20, 2**63 - 1

@@ -29,10 +29,10 @@ def is_torn_write(records: FileRecords, position: int, max_batch_bytes: int) -> 
 
 def salvage_tail(records: FileRecords, position: int) -> None:
     """Copy everything from `position` on, durably. Raises `OSError`; the segment must not be truncated then."""
-    _salvage_range(records, range(position, records.size))
+    salvage_range(records, range(position, records.size))
 
 
-def _salvage_range(records: FileRecords, positions: range, committed: range = range(0)) -> None:
+def salvage_range(records: FileRecords, positions: range, committed: range = range(0)) -> None:
     target = unused_path(records.path, committed)
     try:
         copy_range(records, positions.start, positions.stop, target)

@@ -212,7 +212,7 @@ class LogSegment:
         file = self.records.open()
         return _max_timestamp_of(memoryview(read_at(file.fd, HEADER_SIZE, last.position)))
 
-    def _written_since_ms(self, now_ms: int) -> int | None:
+    def written_since_ms(self, now_ms: int) -> int | None:
         """About when the first batch was written; None if there is none. Only a first call reads the disk.
 
         A producer may set any timestamp, so it counts only between the last call that found the segment empty and the

@@ -49,7 +49,7 @@ def open_with_spare(path: str | os.PathLike[str], flags: int) -> int:
 
 
 @contextmanager
-def _opened(path: str | os.PathLike[str], flags: int) -> Iterator[int]:
+def opened_with_spare(path: str | os.PathLike[str], flags: int) -> Iterator[int]:
     """A descriptor by `open_with_spare`, for the block."""
     fd = open_with_spare(path, flags)
     try:

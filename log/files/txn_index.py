@@ -133,7 +133,7 @@ class TransactionIndex(MovableFile):
             for _, txn in self._iterate(fetch_offset if fetch_offset < upper_bound else None):
                 if txn.last_offset >= fetch_offset and txn.first_offset < upper_bound:
                     found.append(txn)
-                if _ends_search(txn, upper_bound):
+                if ends_search(txn, upper_bound):
                     return found, True
         return found, False
 
@@ -246,7 +246,7 @@ class TransactionIndex(MovableFile):
         self.reopen()
 
 
-def _ends_search(txn: AbortedTxn, end: int) -> bool:
+def ends_search(txn: AbortedTxn, end: int) -> bool:
     """Whether every transaction with a later marker begins at or after `end`.
 
     Followers of Kafka and of earlier releases may have stored a last stable offset beyond the marker. Transactions can

@@ -12,7 +12,7 @@ import os
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from odradek.log.files.checkpoint import _read_checked, _write_checked, fsync_directory
+from odradek.log.files.checkpoint import fsync_directory, read_checked, write_checked
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.checksum import crc32c
@@ -52,7 +52,7 @@ def write_clean_stop(directory: str, broker_epoch: int, doubts: Mapping[Partitio
         " ".join(map(str, (*log.topic_partition, log.log_end_offset, log.size, _fingerprint(log), int(doubt))))
         for log, doubt in doubts.items()
     ]
-    _write_checked(os.path.join(directory, CLEAN_STOP_FILE), [str(broker_epoch), *lines])
+    write_checked(os.path.join(directory, CLEAN_STOP_FILE), [str(broker_epoch), *lines])
 
 
 def read_clean_stop(directory: str, broker_epoch: int | None) -> dict[TopicPartition, StoppedLog]:
@@ -79,7 +79,7 @@ def write_losses(directory: str, lost: Collection[TopicPartition]) -> None:
     """Raises `OSError`."""
     path = os.path.join(directory, LOSSES_FILE)
     if lost:
-        _write_checked(path, [f"{topic} {number}" for topic, number in sorted(lost)])
+        write_checked(path, [f"{topic} {number}" for topic, number in sorted(lost)])
     elif unlink_if_exists(path):
         fsync_directory(directory)
 
@@ -90,7 +90,7 @@ def read_losses(directory: str) -> set[TopicPartition]:
 
 def write_run(directory: str, broker_epoch: int, directories: int) -> None:
     """`directories` is the number of log directories that the run has. Raises `OSError`."""
-    _write_checked(os.path.join(directory, RUN_FILE), [str(broker_epoch), str(directories)])
+    write_checked(os.path.join(directory, RUN_FILE), [str(broker_epoch), str(directories)])
 
 
 def are_all_of_run(directories: Collection[str], broker_epoch: int | None) -> bool:
@@ -101,7 +101,7 @@ def are_all_of_run(directories: Collection[str], broker_epoch: int | None) -> bo
 
 def _lines(directory: str, name: str) -> list[str]:
     try:
-        return _read_checked(os.path.join(directory, name)) or []
+        return read_checked(os.path.join(directory, name)) or []
     except OSError:
         return []
 

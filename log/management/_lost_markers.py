@@ -22,7 +22,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_state import ProducerStateEntry
 from odradek.log.records.batch import NO_LEADER_EPOCH, NO_TIMESTAMP, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, _marker_of, build_end_txn_marker
+from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, build_end_txn_marker, marker_of
 
 Batch = RecordBatch | LegacyBatch
 
@@ -71,7 +71,7 @@ def outlived_aborts(log: PartitionLog, end: int, batches: Iterable[Batch]) -> di
             for batch in (parse_batch(data) for _, data in segment.records.batches()):
                 batch.ensure_valid()
                 if isinstance(batch, RecordBatch) and batch.is_control and batch.producer_id in opened:
-                    first, marker = opened.pop(batch.producer_id), _marker_of(batch)
+                    first, marker = opened.pop(batch.producer_id), marker_of(batch)
                     if marker and marker[0].control_type is ControlType.ABORT and batch.delete_horizon_ms is not None:
                         found[batch.producer_id] = first
     return found
@@ -88,7 +88,7 @@ class _Outcomes:
             self._outlasting = {(each.producer_id, each.current_txn_first_offset) for each in later}
         self._markers: dict[int, list[tuple[int, ControlType]]] = {}
         for batch in batches:
-            if isinstance(batch, RecordBatch) and batch.is_control and (found := _marker_of(batch)) is not None:
+            if isinstance(batch, RecordBatch) and batch.is_control and (found := marker_of(batch)) is not None:
                 self._markers.setdefault(batch.producer_id, []).append((batch.base_offset, found[0].control_type))
 
     def markers_in(self, lost: range, producers: Iterable[ProducerStateEntry]) -> list[RecordBatch]:

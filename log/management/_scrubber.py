@@ -23,7 +23,7 @@ from odradek.log.errors import LogError
 from odradek.log.files._batch_scan import Intact
 from odradek.log.files._page_cache import is_cached
 from odradek.log.files._read_errors import Spread
-from odradek.log.files.checkpoint import _checked_text, _read_checked, replace_file
+from odradek.log.files.checkpoint import checked_text, read_checked, replace_file
 from odradek.log.management.log_table import LogTable
 from odradek.log.partition._damage import change_damage, damage_of
 from odradek.log.partition._scrubbing import Steps, scrub_in_steps
@@ -279,7 +279,7 @@ class Scrubber:
         self._pass_due_ms = self._env.clock.monotonic_ms() + delay_ms
         for path in self._live_dirs():
             with suppress(OSError):
-                if lines := _read_checked(os.path.join(path, POSITION_FILE)):
+                if lines := read_checked(os.path.join(path, POSITION_FILE)):
                     completed_ms, topic, partition, base_offset = lines[:4]
                     self.completed_ms, self.has_completed = int(completed_ms), _COMPLETE in lines[4:]
                     self._position = _Place(TopicPartition(topic, int(partition)), int(base_offset))
@@ -292,7 +292,7 @@ class Scrubber:
             # The next run knows of no failed check, so it must not go on behind one.
             (topic, partition), base_offset = _START if self.unchecked() else self._position
             lines = [self.completed_ms, topic, partition, base_offset, *[_COMPLETE] * self.has_completed]
-            content = _checked_text(map(str, lines))
+            content = checked_text(map(str, lines))
             for path in self._live_dirs():
                 with suppress(OSError):
                     replace_file(os.path.join(path, POSITION_FILE), content, sync=False)

@@ -25,11 +25,11 @@ from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import file_names, unlink_if_exists, write_fully
 from odradek.log.files.names import DELETED_SUFFIX
-from odradek.log.files.spare_descriptors import _opened
+from odradek.log.files.spare_descriptors import opened_with_spare
 from odradek.log.management._lacking_records import batches_from
 from odradek.log.partition._returned import keep_unloaded
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.retention import _remove_below_start
+from odradek.log.partition.retention import remove_below_start
 from odradek.log.records.batch import ATTRIBUTES_OFFSET
 
 logger = logging.getLogger("log.files.salvage")
@@ -91,7 +91,7 @@ def copy_set_aside(source: PartitionLog, target: PartitionLog, max_bytes: int) -
 def _keep_returned(source: PartitionLog) -> None:
     """Segment files that have returned would be deleted with the directory, so they are set aside first."""
     if source.start.passed:
-        _remove_below_start(source)
+        remove_below_start(source)
     if (first := source.local.segments.first_base_offset or 0) > source.deleted_below:
         with source.io("looking for files that have returned"):
             keep_unloaded(source, first)
@@ -113,7 +113,7 @@ def _next_part(target: PartitionLog, wanted: dict[str, int]) -> tuple[str | None
 
 def _write_part(target: PartitionLog, name: str, data: bytes, *, is_last: bool) -> None:
     path = os.path.join(target.directory, name)
-    with _opened(path + _UNFINISHED, os.O_WRONLY | os.O_CREAT | os.O_APPEND) as fd:
+    with opened_with_spare(path + _UNFINISHED, os.O_WRONLY | os.O_CREAT | os.O_APPEND) as fd:
         write_fully(fd, data)
         if not is_last:
             return
@@ -124,7 +124,7 @@ def _write_part(target: PartitionLog, name: str, data: bytes, *, is_last: bool) 
 
 def _read_part(log: PartitionLog, name: str, position: int, size: int) -> bytes:
     """Empty if the file has been removed, and with zeros for what the disk cannot read."""
-    with suppress(FileNotFoundError), _opened(os.path.join(log.directory, name), os.O_RDONLY) as fd:
+    with suppress(FileNotFoundError), opened_with_spare(os.path.join(log.directory, name), os.O_RDONLY) as fd:
         size = max(0, min(size, watched(os.fstat, fd).st_size - position))
         return read_around(partial(watched_read, os.pread, fd), size, position, tries_all=True)[0]
     return b""

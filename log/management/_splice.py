@@ -32,7 +32,7 @@ from odradek.log.files._seals import Seal, sync_seals, unseal, write_seal
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.names import CLEANED_SUFFIX, SWAP_SUFFIX
-from odradek.log.files.salvage import _salvage_range
+from odradek.log.files.salvage import salvage_range
 from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.management._lacking_records import lacking_offsets
 from odradek.log.management._set_aside import recount_set_aside
@@ -40,7 +40,7 @@ from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import announce, report_damage
 from odradek.log.partition._locks import both_locks
 from odradek.log.partition._producer_replay import (
-    _intact_batches,
+    batches_past_damage,
     load_producers,
     producers_before,
     rebuild_producer_state,
@@ -254,7 +254,7 @@ class Splice:
             kept = [each for each in self.old if each in counts]
             self._check_space(kept)
             for segment in kept:
-                _salvage_range(segment.records, range(segment.size), spans[segment])
+                salvage_range(segment.records, range(segment.size), spans[segment])
             recount_set_aside(log)
         return bool(counts)
 
@@ -273,7 +273,7 @@ class Splice:
             size = watched(os.stat, segment.path).st_size  # the open log may think it longer or shorter
             for before, after in pairwise([range(0), *kept, range(size, size)]):
                 if before.stop < after.start:
-                    _salvage_range(segment.records, range(before.stop, after.start))
+                    salvage_range(segment.records, range(before.stop, after.start))
 
     def _is_stored(self, producers: ProducerStateManager, is_mixed: bool) -> bool:
         """Whether the snapshot behind the segments was taken with their batches. It may know more than they do."""
@@ -300,7 +300,7 @@ class Splice:
         later = log.local.segments.from_floor(self.offsets.stop)
         snapshots = {self.offsets.stop: encode_snapshot(producers.entries())}
         for segment, following in pairwise(later):
-            load_producers(producers, _intact_batches(segment, segment.base_offset, following.base_offset))
+            load_producers(producers, batches_past_damage(segment, segment.base_offset, following.base_offset))
             snapshots[following.base_offset] = encode_snapshot(producers.entries())
         with log.io("rebuilding the producer state"), both_locks(log):
             self._check_unchanged()

@@ -16,15 +16,15 @@ from odradek.log._directory.log_dir import Lane
 from odradek.log._disk import watched
 from odradek.log.errors import StorageError
 from odradek.log.files.checkpoint import replace_file
-from odradek.log.files.names import _DELETION_MARKER
-from odradek.log.partition.local_log import _HELD_RETRY_MS, LogEnvironment
+from odradek.log.files.names import DELETION_MARKER
+from odradek.log.partition.local_log import HELD_RETRY_MS, LogEnvironment
 
 if TYPE_CHECKING:
     from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("log.management.deletion")
 
-_PATIENCE_MS = 500
+PATIENCE_MS = 500
 """For the holder of a file, which is usually a virus scanner or a read that is about to end."""
 
 
@@ -51,12 +51,12 @@ class DeletionQueue:
         If a holder refuses the rename, it is done in the background, by `free_name`, or at the next start.
         """
         try:
-            with waiting_at_most(_PATIENCE_MS):
+            with waiting_at_most(PATIENCE_MS):
                 log.rename_dir(name)
         except HeldError as error:
             logger.warning("%s: %s; it will be deleted once its files are closed", log.topic_partition, error)
             with log.io(f"marking {log.directory} as deleted"):
-                replace_file(os.path.join(log.directory, _DELETION_MARKER), b"")
+                replace_file(os.path.join(log.directory, DELETION_MARKER), b"")
             with self._lock:
                 self._held[log] = name
             self._later(self._retry_rename, log)
@@ -95,7 +95,7 @@ class DeletionQueue:
 
     def _later(self, work: Callable[[PartitionLog], None], log: PartitionLog) -> None:
         if not self._stopped:
-            self._env.schedule_in(log.parent_dir, "delete-held-log", partial(work, log), _HELD_RETRY_MS)
+            self._env.schedule_in(log.parent_dir, "delete-held-log", partial(work, log), HELD_RETRY_MS)
 
     def add(self, log: PartitionLog) -> None:
         with self._lock:

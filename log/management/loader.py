@@ -25,9 +25,9 @@ from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, en
 from odradek.log.files._seals import REMOVALS_FILE, is_seal, unseal
 from odradek.log.files.checkpoint import (
     START_CHECKPOINT,
-    _intact_entries,
-    _read_recorded_start,
-    _read_start,
+    intact_entries,
+    read_recorded_start,
+    read_start,
 )
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import file_names, unlink_if_exists
@@ -58,8 +58,8 @@ from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_ch
 from odradek.log.partition.local_log import LocalLog, LogEnvironment, open_segment
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.recovery import _batch_epochs, _correct_epochs, _restore_epochs, _scan_segment
-from odradek.log.partition.retention import _remove_below_start
+from odradek.log.partition.recovery import batch_epochs, correct_epochs, restore_epochs, scan_segment
+from odradek.log.partition.retention import remove_below_start
 from odradek.log.producers.producer_state import ProducerStateConfig, ProducerStateManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
@@ -112,7 +112,7 @@ def open_log(
     try:
         epochs = LeaderEpochCache(checkpoint)
     except CorruptCheckpointError:
-        _intact_entries(checkpoint)  # empties it; the loader takes the epochs from the batches
+        intact_entries(checkpoint)  # empties it; the loader takes the epochs from the batches
         epochs = LeaderEpochCache(checkpoint)
     producer_config, is_deleting = producer_config or ProducerStateConfig(), kind is DirectoryKind.DELETE
     loader = _Loader(directory, tp, config, env, options, epochs, producer_config, is_deleting)
@@ -129,11 +129,11 @@ def open_log(
     if not (options.clean or epochs.is_empty):
         epochs.is_durable = False  # the same holds for this file
     log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
-    log._stored_start, log._stored_front, log._stored_epoch = loaded.stored
+    log.start_on_disk, log.front_on_disk, log.epoch_on_disk = loaded.stored
     log.change_start(loaded)
     loader.checks.record(log)
-    if log.start.passed and kind is DirectoryKind.CURRENT and env._records_starts:
-        _remove_below_start(log)  # before the cleaner can merge returned records into later segments
+    if log.start.passed and kind is DirectoryKind.CURRENT and env.records_starts:
+        remove_below_start(log)  # before the cleaner can merge returned records into later segments
     if config is not given:
         log.update_config(given)
     if topic_id is not None:
@@ -169,13 +169,13 @@ class _Loader:
         self.checks = LoadChecks(directory, config, env, self.segments, epochs)
         self.rebuilt_segment = False
         self.is_shortened = False
-        self.stored_start, self.start_epoch = _read_recorded_start(directory)
-        self._vouched_start = 0 if env._records_starts else options.log_start_offset
+        self.stored_start, self.start_epoch = read_recorded_start(directory)
+        self._vouched_start = 0 if env.records_starts else options.log_start_offset
         self.gap_offset: int | None = None
 
     def load(self) -> tuple[Loaded, int, int, LogOffsetMetadata]:
         """(what the files say of the start, log start offset, recovery point, log end offset)."""
-        stored_start = _read_start(self.directory) if self.config.remote_storage_enable and not self.deleting else None
+        stored_start = read_start(self.directory) if self.config.remote_storage_enable and not self.deleting else None
         if stored_start is not None and stored_start > self.options.log_start_offset:
             self.options = replace(self.options, log_start_offset=stored_start)
         swap_files = self._remove_leftovers()
@@ -226,7 +226,7 @@ class _Loader:
     def _is_rewritten(self, end: int) -> bool:
         """For a start beyond the end, the last batches are asked too, since their epochs cannot be lost."""
         last = max((each.base_offset for each in self.segments if each.size), default=end)
-        batches = _batch_epochs(self.segments, last, end) if last < end < self.stored_start else ()
+        batches = batch_epochs(self.segments, last, end) if last < end < self.stored_start else ()
         if any(epoch > self.start_epoch for epoch, _ in batches):
             return True
         return (self.epochs.epoch_at(self.stored_start - 1) or -1) > self.start_epoch
@@ -235,8 +235,8 @@ class _Loader:
         if start < end and self.epochs.epoch_at(start) is None and not self.config.remote_storage_enable:
             # Epochs that were restored only from an unrecorded start would confirm that start to the next run.
             start = earliest
-        _restore_epochs(self.epochs, self.segments, start, end)
-        if _correct_epochs(self.epochs, self.segments, start, recovery_point, end):
+        restore_epochs(self.epochs, self.segments, start, end)
+        if correct_epochs(self.epochs, self.segments, start, recovery_point, end):
             logger.warning("%s: the leader epoch checkpoint did not match the log, and has been rebuilt", self.tp)
 
     def _start_by_epochs(self, first_base_offset: int) -> int:
@@ -414,7 +414,7 @@ class _Loader:
             segment.base_offset,
             self.env.clock.wall_ms(),
         )
-        intact = _scan_segment(segment, producers, self.epochs, is_in_tail=True)
+        intact = scan_segment(segment, producers, self.epochs, is_in_tail=True)
         is_whole = intact.size == segment.size
         if is_whole:
             segment.finish_recovery(intact.size, intact.largest)

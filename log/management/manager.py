@@ -97,7 +97,7 @@ class LogManager:
             on_io_error=lambda directory, message, error: self.report_failure(directory, f"{message}: {error}"),
             metrics=metrics,
         )
-        self.env._records_starts = self.env.seals_segments = True
+        self.env.records_starts = self.env.seals_segments = True
         self._configs = TopicConfigs(topic_configs, default_config)
         self._producer_config = producer_config if producer_config is not None else ProducerStateConfig()
         self._metrics = LogMetrics(metrics)

@@ -18,7 +18,7 @@ from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords, parse_batch
 from odradek.log.files.handles import file_names
 from odradek.log.files.names import (
-    _DELETION_MARKER,
+    DELETION_MARKER,
     LOG_SUFFIX,
     DirectoryKind,
     current_dir_name,
@@ -30,7 +30,7 @@ from odradek.log.files.names import (
     spare_dir_name,
 )
 from odradek.log.files.partition_metadata import PartitionMetadataFile
-from odradek.log.management.deletion import _PATIENCE_MS
+from odradek.log.management.deletion import PATIENCE_MS
 from odradek.log.management.dir_identity import LogDirLayoutError
 from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
@@ -72,7 +72,7 @@ class StrayReview:
         for path in directories:
             name = os.path.basename(path)
             tp, kind = parse_dir_name(name)
-            if IS_WINDOWS and kind is not DirectoryKind.DELETE and os.path.exists(os.path.join(path, _DELETION_MARKER)):
+            if IS_WINDOWS and kind is not DirectoryKind.DELETE and os.path.exists(os.path.join(path, DELETION_MARKER)):
                 self._deleted.append((path, renamed_dir_name(tp, DirectoryKind.DELETE, self._chance)))
             elif kind is DirectoryKind.CURRENT:
                 self._current[tp].append(path)
@@ -116,7 +116,7 @@ def apply_rename(directory: str, name: str) -> None:
     """One step of `StrayReview.plan`, durably. Raises `OSError`."""
     parent = os.path.dirname(directory)
     try:
-        with waiting_at_most(_PATIENCE_MS):
+        with waiting_at_most(PATIENCE_MS):
             os.rename(directory, os.path.join(parent, name))
     except HeldError as error:
         logger.warning("%s; the broker will start once its files are closed", error)

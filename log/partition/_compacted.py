@@ -16,7 +16,7 @@ from functools import partial
 from typing import NamedTuple
 
 from odradek.log.files._seals import REMOVALS_FILE, UNKNOWN, read_seal
-from odradek.log.files.checkpoint import _read_checked, _write_checked
+from odradek.log.files.checkpoint import read_checked, write_checked
 from odradek.log.partition._inspection import gaps_between
 from odradek.log.partition._missing import Cause, overlaps
 from odradek.log.partition._scrubbing import scrub_segment
@@ -53,7 +53,7 @@ def change_removals(log: PartitionLog, found: Removals, change: Callable[[Remova
         stored = _stored_removals(log)
         changed = change(found if stored is None else stored)
         if changed != stored and not log.offline:
-            _write_checked(os.path.join(log.directory, REMOVALS_FILE), map(str, changed))
+            write_checked(os.path.join(log.directory, REMOVALS_FILE), map(str, changed))
 
 
 def copy_removals(source: PartitionLog, target: PartitionLog) -> None:
@@ -62,7 +62,7 @@ def copy_removals(source: PartitionLog, target: PartitionLog) -> None:
 
 
 def _stored_removals(log: PartitionLog) -> Removals | None:
-    lines = log.reading(lambda: _read_checked(os.path.join(log.directory, REMOVALS_FILE)))
+    lines = log.reading(lambda: read_checked(os.path.join(log.directory, REMOVALS_FILE)))
     return None if lines is None else Removals(*map(int, lines[: len(Removals._fields)]))
 
 

@@ -21,9 +21,9 @@ from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files._salvaged import salvage_file, salvaged_names
 from odradek.log.files._seals import UNKNOWN, Seal, read_seal, unseal, write_seal
-from odradek.log.files.checkpoint import _remove_start, _write_start, fsync_directory
+from odradek.log.files.checkpoint import fsync_directory, remove_start, write_start
 from odradek.log.files.names import DELETED_SUFFIX
-from odradek.log.files.salvage import _salvage_range, is_torn_write, salvage_segment, salvage_tail
+from odradek.log.files.salvage import is_torn_write, salvage_range, salvage_segment, salvage_tail
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
@@ -84,7 +84,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
         served = max(offset, log.log_start_offset)
         committed = range(served, end if is_committed or served < log.high_watermark else 0)
         if (salvages or keeps_damage) and (size := segment.size_below(offset)) < segment.size:
-            _salvage_range(segment.records, range(size, segment.size), _part_in(log, segment, committed))
+            salvage_range(segment.records, range(size, segment.size), _part_in(log, segment, committed))
         if salvages or keeps_damage:
             _salvage(log, local.segments.from_floor(offset)[1:] if salvages else (), committed)
         discard_snapshots_of(log, local.truncate_to(offset))
@@ -195,7 +195,7 @@ def _start_over(
     else:
         logger.info("%s: truncating fully and starting at %d", tp, offset)
         if is_tiered:  # after a crash, the offsets between an older start and the new segment would count as uploaded
-            _write_start(log.directory, max(start, log.log_start_offset))
+            write_start(log.directory, max(start, log.log_start_offset))
     if salvages:
         _salvage(log, list(local.segments), undeleted)
     local.remove_all_files(f"full truncation to {offset}")
@@ -206,7 +206,7 @@ def _start_over(
         for entry in remote.producers:
             log.producers.load_entry(entry)
         log.producers.take_snapshot()
-        _write_start(log.directory, start)
+        write_start(log.directory, start)
         fsync_directory(log.directory)
     local.start_at(offset)
     _sync_end(log)
@@ -217,7 +217,7 @@ def _start_over(
     else:
         log.leader_epoch_cache.clear()
         if is_tiered:
-            _remove_start(log.directory)
+            remove_start(log.directory)
         if log_start_offset is not None:
             rebuild_producer_state(log.producers, local.segments, start, offset, log.env.clock.wall_ms())
     log.update_high_watermark(local.end)
@@ -248,7 +248,7 @@ def _sync_end(log: PartitionLog) -> None:
 def sync_start(log: PartitionLog, log_start_offset: int) -> None:
     """Under `files_lock`: make durable the directory, its topic id, and that the log begins at `log_start_offset`."""
     log.maybe_flush_metadata_file()
-    _write_start(log.directory, log_start_offset)
+    write_start(log.directory, log_start_offset)
     fsync_directory(log.directory)
     if not log.name_is_durable:
         fsync_directory(log.parent_dir)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 
-from odradek.log.files.checkpoint import _read_checked, _write_checked, fsync_directory
+from odradek.log.files.checkpoint import fsync_directory, read_checked, write_checked
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.partition.partition_log import PartitionLog
 
@@ -19,7 +19,7 @@ def read_history_mark(log: PartitionLog) -> str | None:
     """The reason that the file gives. Raises `StorageError`."""
     if not log.notes.has_history_mark:
         return None
-    lines = log.reading(lambda: _read_checked(os.path.join(log.directory, HISTORY_MARK)))
+    lines = log.reading(lambda: read_checked(os.path.join(log.directory, HISTORY_MARK)))
     return lines[0] if lines and lines[1:] == [str(log.log_end_offset)] else None
 
 
@@ -30,7 +30,7 @@ def store_history_mark(log: PartitionLog, reason: str | None) -> None:
     with log.io(f"marking the history of {log.topic_partition}"), log.files_lock:
         path = os.path.join(log.directory, HISTORY_MARK)
         if reason is not None:
-            _write_checked(path, [reason, str(log.log_end_offset)])
+            write_checked(path, [reason, str(log.log_end_offset)])
         elif unlink_if_exists(path):
             fsync_directory(log.directory)
         log.notes.has_history_mark = reason is not None

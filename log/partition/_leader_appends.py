@@ -200,7 +200,7 @@ def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader
                 if entry is not None and not traits & CONTROL:
                     continued[producer] = entry, last_offset, delta, timestamp
                 elif traits & (TRANSACTIONAL | CONTROL) == TRANSACTIONAL and (
-                    entry := log.producers._opening_entry(producer, producer_epoch, sequence, run.guards.get(sender))
+                    entry := log.producers.opening_entry(producer, producer_epoch, sequence, run.guards.get(sender))
                 ):
                     continued[producer] = entry, last_offset, delta, timestamp
                     changes = changes or _ProducerChanges()
@@ -345,7 +345,7 @@ def _write(
         log.producers.map_end_offset = end_offset
     else:
         for entry, opened_at in changes.opened:
-            log.producers._open(entry, opened_at)
+            log.producers.open_transaction(entry, opened_at)
         log.after_append(end_offset - 1, changes.updates, changes.completed)
 
 

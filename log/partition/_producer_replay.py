@@ -163,12 +163,12 @@ def has_transactional_batch(segments: LogSegments, producer_id: int, offsets: ra
     return any(
         batch.producer_id == producer_id and not batch.is_control
         for segment in segments.between(offsets.start, offsets.stop)
-        for batch in _intact_batches(segment, offsets.start, offsets.stop)
+        for batch in batches_past_damage(segment, offsets.start, offsets.stop)
     )
 
 
 def _batches_to_replay(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
-    """Those of `_intact_batches` that the producers' state depends on, by the bulk scan as far as there is no damage.
+    """Those of `batches_past_damage` that the producers' state depends on, by the bulk scan up to the first damage.
 
     Only the next batch shows that a base offset is too high, so each scan is used once the next has passed.
     """
@@ -188,10 +188,10 @@ def _batches_to_replay(segment: LogSegment, start: int, end: int) -> Iterator[Re
             yield from wanted(held)
             start = start if held is None else max(start, held.last_offsets[-1] + 1)
             held, unread = found, unread - len(found.data)
-    yield from _intact_batches(segment, start, end) if unread else wanted(held)
+    yield from batches_past_damage(segment, start, end) if unread else wanted(held)
 
 
-def _intact_batches(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
+def batches_past_damage(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
     """As `_stored_batches`, but it passes over damage, and needs no index."""
     for found in intact_in(segment.records, segment.base_offset):
         if isinstance(found.batch, RecordBatch):

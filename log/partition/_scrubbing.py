@@ -107,7 +107,7 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None, has_wr
             has_wrong_aborts or not state.segment.txn_index.is_unchanged,
             log.leader_epoch_cache.epoch_at,
             log.config.index_interval_bytes,
-            [suffix for suffix, index in indexes if index._is_cut()],
+            [suffix for suffix, index in indexes if index.is_cut()],
             lambda producer_id, first: (
                 bool(log.damage) or has_transactional_batch(log.local.segments, producer_id, range(first, base_offset))
             ),

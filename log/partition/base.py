@@ -13,9 +13,9 @@ from odradek.log._disk import watched
 from odradek.log.config import LogConfig
 from odradek.log.errors import (
     CorruptRecordError,
+    LostFileError,
     NoDescriptorError,
     StorageError,
-    _LostFileError,
 )
 from odradek.log.files._damage_file import Damage
 from odradek.log.files._missing_front import NO_FRONT
@@ -50,10 +50,9 @@ class LogBase:
         "_first_unstable",
         "_high_watermark",
         "_kind",
-        "_stored_epoch",
-        "_stored_front",
-        "_stored_start",
         "env",
+        "epoch_on_disk",
+        "front_on_disk",
         "leader_epoch_cache",
         "local",
         "lock",
@@ -64,6 +63,7 @@ class LogBase:
         "offline",
         "producers",
         "start",
+        "start_on_disk",
         "topic_id",
     )
 
@@ -81,9 +81,9 @@ class LogBase:
         self.lock = TracedLock()
         self.start = Start(log_start_offset, log_start_offset, log_start_offset) if log_start_offset else NEW
         """Lock-free: `_start/owner.py` replaces it as a whole."""
-        self._stored_start = log_start_offset
-        self._stored_front: range | None = NO_FRONT
-        self._stored_epoch = -1
+        self.start_on_disk = log_start_offset
+        self.front_on_disk: range | None = NO_FRONT
+        self.epoch_on_disk = -1
         self.missing = NOTHING_MISSING
         """Lock-free: replaced as a whole, under `files_lock`."""
         self.notes = LogNotes()
@@ -296,15 +296,15 @@ class LogBase:
     def access_error(self, what: str, error: OSError) -> StorageError:
         """As `storage_error`, for work that leaves nothing half done: where the broker has no descriptor left, the
         disk is well and stays in use."""
-        if self._suspects_lost_file(error):
-            return _LostFileError(f"I/O error while {what}: {error}", self.parent_dir)
+        if self.suspects_lost_file(error):
+            return LostFileError(f"I/O error while {what}: {error}", self.parent_dir)
         if error.errno in NO_DESCRIPTOR:
             if self.env.faults.is_new("descriptors"):
                 logger.error("%s: out of file descriptors while %s: %s", self.parent_dir, what, error)
             return NoDescriptorError(f"I/O error while {what}: {error}", self.parent_dir)
         return self.storage_error(what, error)
 
-    def _suspects_lost_file(self, error: OSError) -> bool:
+    def suspects_lost_file(self, error: OSError) -> bool:
         """Whether one file of a segment is gone from a directory that is there. Then the scrub is told."""
         if not isinstance(error, FileNotFoundError) or not isinstance(error.filename, str):
             return False

@@ -12,7 +12,7 @@ from odradek.log.errors import (
     InconsistentTopicIdError,
 )
 from odradek.log.files._missing_front import NO_FRONT, write_missing_front
-from odradek.log.files.checkpoint import _write_recorded_start, fsync_directory
+from odradek.log.files.checkpoint import fsync_directory, write_recorded_start
 from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.partition._start.value import Stored
@@ -72,33 +72,33 @@ class LogDurability(LogBase):
 
     @property
     def _stored(self) -> Stored:
-        return Stored(self._stored_start, self._stored_front, self._stored_epoch)
+        return Stored(self.start_on_disk, self.front_on_disk, self.epoch_on_disk)
 
     @property
     def stored_start(self) -> int:
         """The log start offset without the deletions that a kill would undo."""
         start = self.start
-        is_stored = self._stored_start >= start.deleted_below or not self.env._records_starts
-        return start.offset if is_stored else self._stored_start
+        is_stored = self.start_on_disk >= start.deleted_below or not self.env.records_starts
+        return start.offset if is_stored else self.start_on_disk
 
     def store_start_soon(self) -> None:
         """Or a kill would bring deleted records back until the next checkpoint, which may be a minute away."""
-        if self.env._records_starts:
+        if self.env.records_starts:
             self._write_later(self.store_start)
 
     def store_start(self) -> None:
         """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""
-        if self._stored == self.start.to_store or not self.env._records_starts:
+        if self._stored == self.start.to_store or not self.env.records_starts:
             return
         with self.io("recording the log start offset"), self.files_lock:
             wanted = self.start.to_store
             while not self.offline and (stored := self._stored) != wanted:
                 start, front, epoch = stored.towards(wanted)
                 if front == stored.front:
-                    _write_recorded_start(self.directory, start, epoch)
+                    write_recorded_start(self.directory, start, epoch)
                 else:
                     write_missing_front(self.directory, front or NO_FRONT)
-                self._stored_start, self._stored_front, self._stored_epoch = start, front, epoch
+                self.start_on_disk, self.front_on_disk, self.epoch_on_disk = start, front, epoch
 
     # ---- topic id
 

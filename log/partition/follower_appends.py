@@ -19,7 +19,7 @@ from odradek.log.partition._leader_appends import LogAppendInfo
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, ProducerStateEntry
 from odradek.log.records.batch import CONTROL_MASK, MAX_INT32, TRANSACTIONAL_MASK, Buffer, RecordBatch
-from odradek.log.records.validation import AppendOrigin, _Produced, _scan_replicated
+from odradek.log.records.validation import AppendOrigin, Produced, scan_replicated
 
 logger = logging.getLogger("log.appends")
 
@@ -36,7 +36,7 @@ def append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
     `OffsetsOutOfOrderError`, `StorageError`.
     """
     view = memoryview(records)
-    size, first, last, max_timestamp, offset_of_max, increase, epochs, produced = _scan_replicated(view)
+    size, first, last, max_timestamp, offset_of_max, increase, epochs, produced = scan_replicated(view)
     if not size:
         return LogAppendInfo(log_start_offset=log.log_start_offset)
     last_epoch = epochs[-1][0]
@@ -84,7 +84,7 @@ def _forget_epochs(log: PartitionLog) -> None:
         log.active_segment.close_window()
 
 
-def _write(log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: list[_Produced], is_old: bool) -> None:
+def _write(log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: list[Produced], is_old: bool) -> None:
     local, size, last = log.local, info.valid_bytes, info.last_offset
     if size > local.config.segment_bytes:  # written under a higher limit: they get a segment of their own
         size = local.config.segment_bytes
@@ -116,7 +116,7 @@ def _base_for_roll(log: PartitionLog, info: LogAppendInfo, is_old: bool) -> int:
 
 
 def _check_producers(
-    log: PartitionLog, data: memoryview, produced: list[_Produced], continued: _Continued
+    log: PartitionLog, data: memoryview, produced: list[Produced], continued: _Continued
 ) -> tuple[dict[int, ProducerAppendInfo], list[CompletedTxn]]:
     """Collect what the batches change, without changing it.
 

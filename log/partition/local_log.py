@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("log.local_log")
 
 _MAKING_LOCKS = Lock()
-_HELD_RETRY_MS = 500
+HELD_RETRY_MS = 500
 """Until the next attempt at a deletion or rename that the holder of a file has refused."""
 
 
@@ -78,7 +78,7 @@ class LogEnvironment:
         """The monotonic time of each log's last append, if this process has made one. Lock-free: single operations."""
         self.revision = object()
         """Lock-free: replaced after the settings or the topic id of a log have changed."""
-        self._records_starts = False
+        self.records_starts = False
         """True for a broker, whose logs get their start from a checkpoint without a checksum. Anybody else who opens a
         log vouches for the start that they pass."""
         self.flush_times = metrics.histogram("kafka.log", "LogFlushStats", "LogFlushRateAndTimeMs")
@@ -334,7 +334,7 @@ class LocalLog:
                         return MUST_WAIT
                     found = checked
             except (CorruptRecordError, CorruptIndexError) as error:
-                raise self._suspect(segment, error) from error
+                raise self.suspect(segment, error) from error
             if stop != MAX_INT64 and (base >= stop or (found is None and segment.broken)):
                 raise CorruptRecordError(f"{self.topic_partition} is damaged at offset {stop}")
             if found is not None:
@@ -354,7 +354,7 @@ class LocalLog:
         following = self.segments.higher(segment.base_offset)
         return segment.size, end.message_offset if following is None else following.base_offset
 
-    def _suspect(self, segment: LogSegment, error: LogError) -> CorruptRecordError:
+    def suspect(self, segment: LogSegment, error: LogError) -> CorruptRecordError:
         segment.checked = CheckedRanges()
         self.env.on_suspicion(self.topic_partition, segment.base_offset)
         return CorruptRecordError(str(error))
@@ -381,7 +381,7 @@ class LocalLog:
             try:
                 aborted, complete = segment.aborted_txns(start_offset, upper)
             except CorruptIndexError as error:
-                raise self._suspect(segment, error) from error
+                raise self.suspect(segment, error) from error
             found.extend(aborted)
             if complete:
                 break
@@ -399,7 +399,7 @@ class LocalLog:
             try:
                 position = segment.position_of(offset)
             except (CorruptRecordError, CorruptIndexError) as error:
-                self._suspect(segment, error)
+                self.suspect(segment, error)
                 position = 0  # as a limit, that hides records and exposes none
             if position is not None:
                 return LogOffsetMetadata(offset, segment.base_offset, position)
@@ -516,7 +516,7 @@ class LocalLog:
                     for segment in segments:
                         segment.delete_files()
             except HeldError:
-                self.env.schedule_in(self.parent_dir, "delete-file", delete, _HELD_RETRY_MS)
+                self.env.schedule_in(self.parent_dir, "delete-file", delete, HELD_RETRY_MS)
             except OSError as error:
                 self.io_error(f"deleting segments of {self.topic_partition}", error)
 

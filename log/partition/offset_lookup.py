@@ -61,7 +61,7 @@ def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | Non
             if found := find_by_timestamp(segment, timestamp, start):
                 return found
         except (CorruptRecordError, CorruptIndexError) as error:
-            raise log.local._suspect(segment, error) from error
+            raise log.local.suspect(segment, error) from error
     return None
 
 
@@ -81,7 +81,7 @@ def _max_timestamp(log: PartitionLog) -> TimestampAndOffset | None:
     for _, data in latest.records.batches(start.position):
         batch = parse_batch(data)
         if batch.max_timestamp == largest.timestamp:
-            return _first_record(batch, largest.timestamp, latest.base_offset)
+            return first_record(batch, largest.timestamp, latest.base_offset)
     return None
 
 
@@ -95,7 +95,7 @@ def find_by_timestamp(segment: LogSegment, timestamp: int, starting_offset: int)
         batch = parse_batch(data)
         batch.ensure_valid()
         if batch.max_timestamp >= timestamp:
-            record = _first_record(batch, timestamp, starting_offset)
+            record = first_record(batch, timestamp, starting_offset)
             if record is not None:
                 return record
     if position != size:
@@ -132,7 +132,7 @@ def _legacy(log: PartitionLog, timestamp: int, max_offsets: int, remote: Sequenc
     return sorted(newest_first[:max_offsets], reverse=True)
 
 
-def _first_record(batch: RecordBatch | LegacyBatch, timestamp: int, starting_offset: int) -> TimestampAndOffset | None:
+def first_record(batch: RecordBatch | LegacyBatch, timestamp: int, starting_offset: int) -> TimestampAndOffset | None:
     """The first record with a timestamp >= `timestamp` and an offset >= `starting_offset`."""
     for record in iter_records(batch):
         if record.timestamp >= timestamp and record.offset >= starting_offset:

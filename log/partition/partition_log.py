@@ -20,7 +20,7 @@ from odradek.log.errors import (
     OffsetOutOfRangeError,
     StorageError,
 )
-from odradek.log.files.checkpoint import CheckpointFile, _remove_start
+from odradek.log.files.checkpoint import CheckpointFile, remove_start
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition._damage import readable_until, seal_segment
 from odradek.log.partition.durability import LogDurability
@@ -79,7 +79,7 @@ class PartitionLog(LogOffsets, LogDurability):
                 # A failing disk is reported, and must not keep the topic's other logs from their settings.
                 with suppress(StorageError), self.io("disabling tiered storage"), self.files_lock:
                     self.local.truncations += 1  # local retention, if it is under way, relies on the file
-                    _remove_start(self.directory)
+                    remove_start(self.directory)
             super().update_config(config)
 
     # ---- appending

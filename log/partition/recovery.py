@@ -36,7 +36,7 @@ logger = logging.getLogger("log.management.recovery")
 _READ_BYTES = 1 << 20
 
 
-def _scan_segment(
+def scan_segment(
     segment: LogSegment, producers: ProducerStateManager | None, epochs: LeaderEpochCache | None, *, is_in_tail: bool
 ) -> IntactPart:
     """`recover_segment` without the cut."""
@@ -149,7 +149,7 @@ class _Scan:
             self._epoch_end = self.epochs.next_start(first_offset) or MAX_INT64
 
 
-def _restore_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int, end: int) -> None:
+def restore_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int, end: int) -> None:
     """Restore a log's oldest epochs from the batches from `start` on. Raises `OSError` and `StorageError`.
 
     The file may have been lost. It also follows a higher log start offset sooner than the checkpoint of that offset
@@ -160,7 +160,7 @@ def _restore_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int,
     end = known[0].start_offset if known else end
     found: list[EpochEntry] = []
     with suppress(CorruptRecordError):  # a read will report it
-        for epoch, offset in _batch_epochs(segments, start, end) if start < end else ():
+        for epoch, offset in batch_epochs(segments, start, end) if start < end else ():
             if epoch < 0:
                 return
             if not found or epoch > found[-1].epoch:
@@ -169,7 +169,7 @@ def _restore_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int,
             epochs.replace([*found, *known], start)
 
 
-def _correct_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int, flushed: int, end: int) -> bool:
+def correct_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int, flushed: int, end: int) -> bool:
     """If the last flushed batch shows the file to be an older one, take the epochs from all batches, and return True.
 
     Raises `OSError` and `StorageError`.
@@ -178,14 +178,14 @@ def _correct_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int,
     if last is None or epochs.epoch_at(last.start_offset) == last.epoch:
         return False
     with suppress(CorruptRecordError):
-        for epoch, offset in _batch_epochs(segments, start, end):
+        for epoch, offset in batch_epochs(segments, start, end):
             if epoch >= 0:
                 epochs.confirm(epoch, max(start, offset))
     epochs.flush()
     return True
 
 
-def _batch_epochs(segments: LogSegments, start: int, end: int) -> Iterator[tuple[int, int]]:
+def batch_epochs(segments: LogSegments, start: int, end: int) -> Iterator[tuple[int, int]]:
     """The epoch and offset of each intact batch in a range. Old message formats have the epoch -1."""
     for segment in segments.between(start, end):
         for _, _, batch in intact_in(segment.records, segment.base_offset):

@@ -8,7 +8,7 @@ from functools import partial
 from operator import attrgetter
 
 from odradek.log.config import LogConfig
-from odradek.log.files.checkpoint import _read_start
+from odradek.log.files.checkpoint import read_start
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._cuts import discard_snapshots, sync_start
 from odradek.log.partition._holders import before_first_held
@@ -28,17 +28,17 @@ def delete_old_segments(log: PartitionLog, *, _is_requested: bool = False) -> in
     """
     with log.io(f"applying retention to {log.topic_partition}"):
         config = log.config
-        deleted = _remove_below_start(log)
+        deleted = remove_below_start(log)
         if config.delete and not config.remote_storage_enable and log.env.may_expire(log.topic_partition):
             size, age = config.retention_bytes, config.retention_ms
             deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
             time_of = attrgetter("largest_timestamp") if _is_requested else partial(retained_from_ms, config)
-            by_age = partial(_older_than, log, age, time_of)
+            by_age = partial(older_than, log, age, time_of)
             deleted += _expire(log, config, by_age, f"retention.ms={age}", may_spare=not _is_requested)
         return deleted
 
 
-def _remove_below_start(log: PartitionLog) -> int:
+def remove_below_start(log: PartitionLog) -> int:
     """Delete the segments below the recorded start, or set them aside (`_returned.py`). Raises `StorageError`."""
     with log.io(f"removing segments below the start of {log.topic_partition}"):
         if log.start.passed:
@@ -85,13 +85,13 @@ def _below_synced_start(log: PartitionLog) -> Breach:
     with log.files_lock:
         if log.offline or log.local.truncations != truncations:
             return _never
-        _sync_start_for_deletion(log, first_kept.base_offset)
+        sync_start_for_deletion(log, first_kept.base_offset)
     return lambda segment, _: segment in doomed and log.local.truncations == truncations
 
 
-def _sync_start_for_deletion(log: PartitionLog, first_kept: int) -> None:
+def sync_start_for_deletion(log: PartitionLog, first_kept: int) -> None:
     """Under `files_lock`, before segments below `first_kept` are deleted. A deletion further on may be under way."""
-    sync_start(log, min(log.log_start_offset, max(first_kept, _read_start(log.directory) or 0)))
+    sync_start(log, min(log.log_start_offset, max(first_kept, read_start(log.directory) or 0)))
 
 
 def over_size(log: PartitionLog, limit: int) -> Breach:
@@ -119,7 +119,7 @@ def retained_from_ms(config: LogConfig, segment: LogSegment) -> int:
     return timestamp
 
 
-def _older_than(log: PartitionLog, limit: int, time_of: Callable[[LogSegment], int]) -> Breach:
+def older_than(log: PartitionLog, limit: int, time_of: Callable[[LogSegment], int]) -> Breach:
     """Segments whose time is more than `limit` ms ago. Negative is no limit."""
     if limit < 0:
         return _never

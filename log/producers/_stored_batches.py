@@ -18,7 +18,7 @@ from odradek.log.records.batch import (
     TRANSACTIONAL_MASK,
     RecordBatch,
 )
-from odradek.log.records.record import EndTxnMarker, _marker_of
+from odradek.log.records.record import EndTxnMarker, marker_of
 from odradek.log.records.validation import AppendOrigin
 
 _MAX_MARKERS = 64
@@ -81,7 +81,7 @@ def _apply_data(producers: ProducerStateManager, entry: ProducerStateEntry, batc
     entry.last_timestamp = batch.max_timestamp
     if is_transactional and not is_open:
         entry.current_txn_first_offset = batch.base_offset
-        producers._begin(batch.base_offset, batch.producer_id)
+        producers.begin_transaction(batch.base_offset, batch.producer_id)
 
 
 class _Markers:
@@ -97,6 +97,6 @@ class _Markers:
         if (marker := self._parsed.get(key)) is None:
             if len(self._parsed) >= _MAX_MARKERS:
                 self._parsed.clear()
-            found = _marker_of(batch)
+            found = marker_of(batch)
             marker = self._parsed[key] = found[0] if found and found[1] == batch.max_timestamp else None
         return marker

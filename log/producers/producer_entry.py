@@ -24,7 +24,7 @@ from odradek.log.records.batch import (
     decrement_sequence,
     increment_sequence,
 )
-from odradek.log.records.record import ControlType, EndTxnMarker, _marker_of
+from odradek.log.records.record import ControlType, EndTxnMarker, marker_of
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 
@@ -37,7 +37,7 @@ TRANSACTION_VERSION_2 = 2
 """From this version every commit and abort bumps the producer epoch, and its markers carry the new one (KIP-890)."""
 _MAX_EPOCH = 32767
 
-_SNAPSHOT_ENTRY = Struct(">qhiqiqiq")
+SNAPSHOT_ENTRY = Struct(">qhiqiqiq")
 _BATCH = Struct(">iqiq")
 _pack_batch = _BATCH.pack
 _NO_BATCH = (NO_SEQUENCE, -1, 0, NO_TIMESTAMP)
@@ -143,7 +143,7 @@ class ProducerStateEntry:
         """Brings `encoded` up to date, and returns it."""
         sequence, offset, delta, _ = self._last()
         first = self.current_txn_first_offset
-        self.encoded = _SNAPSHOT_ENTRY.pack(
+        self.encoded = SNAPSHOT_ENTRY.pack(
             self.producer_id,
             self.producer_epoch,
             sequence,
@@ -338,7 +338,7 @@ class ProducerAppendInfo:
         if not batch.is_control:
             self._append_data(batch)
             return None
-        if (found := _marker_of(batch)) is None:
+        if (found := marker_of(batch)) is None:
             return None
         marker, timestamp = found
         if transaction_version >= TRANSACTION_VERSION_2:

@@ -16,8 +16,8 @@ from odradek.log.errors import CorruptSnapshotError
 from odradek.log.files._read_errors import read_file
 from odradek.log.files.handles import file_names, pwrite_fully, write_fully
 from odradek.log.files.names import offset_in
-from odradek.log.files.spare_descriptors import _opened
-from odradek.log.producers.producer_entry import _SNAPSHOT_ENTRY, ProducerStateEntry
+from odradek.log.files.spare_descriptors import opened_with_spare
+from odradek.log.producers.producer_entry import SNAPSHOT_ENTRY, ProducerStateEntry
 from odradek.log.records.checksum import crc32c
 
 SNAPSHOT_SUFFIX = ".snapshot"
@@ -55,12 +55,12 @@ def decode_snapshot(data: bytes) -> list[ProducerStateEntry]:
         raise CorruptSnapshotError(f"producer snapshot version {version} is not supported, only {VERSION}")
     if crc32c(data[_CRC_END:]) != crc:
         raise CorruptSnapshotError("the producer snapshot's checksum is wrong")
-    if count < 0 or len(data) != _HEAD.size + count * _SNAPSHOT_ENTRY.size:
+    if count < 0 or len(data) != _HEAD.size + count * SNAPSHOT_ENTRY.size:
         raise CorruptSnapshotError(
             f"the producer snapshot's entry count {count} does not match its size of {len(data)} bytes"
         )
     entries = []
-    for fields in _SNAPSHOT_ENTRY.iter_unpack(data[_HEAD.size :]):
+    for fields in SNAPSHOT_ENTRY.iter_unpack(data[_HEAD.size :]):
         producer_id, epoch, sequence, offset, delta, timestamp, coordinator_epoch, txn_first = fields
         entry = ProducerStateEntry(
             producer_id, epoch, coordinator_epoch, timestamp, txn_first if txn_first >= 0 else None
@@ -78,14 +78,14 @@ def write_snapshot(path: str | os.PathLike[str], entries: Iterable[ProducerState
     The file is written in place, as Kafka does: one that a crash has cut off fails its checksum and is ignored.
     """
     encoded = [entry.encode() for entry in entries]
-    _write(path, len(encoded), iter(encoded), sync=sync)
+    write_encoded(path, len(encoded), iter(encoded), sync=sync)
 
 
-def _write(path: str | os.PathLike[str], count: int, encoded: Iterator[bytes], *, sync: bool) -> None:
+def write_encoded(path: str | os.PathLike[str], count: int, encoded: Iterator[bytes], *, sync: bool) -> None:
     """In parts, since new memory for all would take longer than the writes. The first has the checksum, and is last."""
     first = b"".join(islice(encoded, _PART_ENTRIES))
     crc, position = crc32c(first, crc32c(count.to_bytes(4))), _HEAD.size + len(first)
-    with _opened(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
+    with opened_with_spare(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
         while part := b"".join(islice(encoded, _PART_ENTRIES)):
             pwrite_fully(fd, part, position)
             crc, position = crc32c(part, crc), position + len(part)

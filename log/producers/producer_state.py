@@ -19,7 +19,7 @@ from odradek.log._disk import full_sync, watched
 from odradek.log.errors import CorruptSnapshotError, LogError
 from odradek.log.files.handles import rename_if_exists, unlink_if_exists
 from odradek.log.files.names import DELETED_SUFFIX
-from odradek.log.files.spare_descriptors import _opened
+from odradek.log.files.spare_descriptors import opened_with_spare
 from odradek.log.producers.producer_entry import (
     BatchMetadata,
     CompletedTxn,
@@ -29,11 +29,11 @@ from odradek.log.producers.producer_entry import (
     VerificationState,
 )
 from odradek.log.producers.producer_snapshot import (
-    _write,
     decode_snapshot,
     list_snapshots,
     read_snapshot,
     snapshot_name,
+    write_encoded,
     write_snapshot,
 )
 from odradek.log.producers.unstable_transactions import UnstableTransactions
@@ -221,7 +221,7 @@ class ProducerStateManager:
             return entry
         return None
 
-    def _opening_entry(self, producer_id: int, epoch: int, sequence: int, guard: object) -> ProducerStateEntry | None:
+    def opening_entry(self, producer_id: int, epoch: int, sequence: int, guard: object) -> ProducerStateEntry | None:
         """`continued_entry` for a batch that also begins the transaction that `guard` has verified."""
         entry = self._entries.get(producer_id)
         state = self._verifications.get(producer_id) if self._verifications else None
@@ -230,11 +230,11 @@ class ProducerStateManager:
         is_next = entry.producer_epoch == epoch >= 0 and entry.last_sequence + 1 == sequence <= state.lowest_sequence
         return entry if is_next else None
 
-    def _open(self, entry: ProducerStateEntry, first_offset: int) -> None:
-        """The batch of an `_opening_entry` is written, and noted with `add_next`."""
+    def open_transaction(self, entry: ProducerStateEntry, first_offset: int) -> None:
+        """The batch of an `opening_entry` is written, and noted with `add_next`."""
         entry.current_txn_first_offset = first_offset
         entry.encode()
-        self._begin(first_offset, entry.producer_id)
+        self.begin_transaction(first_offset, entry.producer_id)
         (self._verifications or {}).pop(entry.producer_id, None)
 
     def prepare_update(self, producer_id: int, origin: AppendOrigin) -> ProducerAppendInfo:
@@ -254,11 +254,11 @@ class ProducerStateManager:
         else:
             current.update(updated)
         for first_offset in info.started:
-            self._begin(first_offset, updated.producer_id)
+            self.begin_transaction(first_offset, updated.producer_id)
         if self._verifications and info.ends_verification:
             self._verifications.pop(updated.producer_id, None)
 
-    def _begin(self, first_offset: int, producer_id: int) -> None:
+    def begin_transaction(self, first_offset: int, producer_id: int) -> None:
         if self._unstable is None:
             self._unstable = UnstableTransactions()
         self._unstable.begin(first_offset, producer_id)
@@ -374,7 +374,7 @@ class ProducerStateManager:
         self.is_durable = False
         count = len(self._entries)
         entries = self.entries() if count <= _MAX_SORTED else self._entries.values()
-        _write(self.snapshot_path(offset), count, map(_ENCODED, entries), sync=sync)
+        write_encoded(self.snapshot_path(offset), count, map(_ENCODED, entries), sync=sync)
         if offset not in self._snapshots:
             insort(self._snapshots, offset)
         self._last_snapshot_offset = offset
@@ -403,7 +403,7 @@ class ProducerStateManager:
 
     def sync_snapshot(self, offset: int) -> None:
         """Makes a snapshot durable; one that has been removed meanwhile needs it no more. Needs no lock."""
-        with contextlib.suppress(FileNotFoundError), _opened(self.snapshot_path(offset), os.O_RDONLY) as fd:
+        with contextlib.suppress(FileNotFoundError), opened_with_spare(self.snapshot_path(offset), os.O_RDONLY) as fd:
             full_sync(fd)
 
     def truncate_and_reload(self, log_start_offset: int, log_end_offset: int, now_ms: int) -> None:
@@ -442,7 +442,7 @@ class ProducerStateManager:
         self._entries[entry.producer_id] = entry
         entry.encode()
         if entry.current_txn_first_offset is not None:
-            self._begin(entry.current_txn_first_offset, entry.producer_id)
+            self.begin_transaction(entry.current_txn_first_offset, entry.producer_id)
 
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Forgets everything and deletes all snapshots; the state begins at `offset`."""

@@ -433,7 +433,7 @@ def build_end_txn_marker(
     return builder.build()
 
 
-def _marker_of(batch: RecordBatch) -> tuple[EndTxnMarker, int] | None:
+def marker_of(batch: RecordBatch) -> tuple[EndTxnMarker, int] | None:
     """The marker in a control batch, and its timestamp. Raises InvalidRecordError.
 
     None for another type of control record, and for the empty batch that compaction leaves. A transaction writes the

@@ -34,9 +34,9 @@ from odradek.log.records.old_formats import iter_entries
 _HEADER: Final = HEADER.unpack_from
 _NO_HEADER: Final = (0,) * 13
 
-_Produced = tuple[int, int, int, int, int, int, int, int]
+Produced = tuple[int, int, int, int, int, int, int, int]
 """A producer's batch: position, attributes, last offset, last offset delta, max timestamp, id, epoch, base sequence."""
-_Scan = tuple[int, int, int, int, int, bool, list[tuple[int | None, int]], list[_Produced]]
+_Scan = tuple[int, int, int, int, int, bool, list[tuple[int | None, int]], list[Produced]]
 
 
 def validate_for_leader(
@@ -67,7 +67,7 @@ def validate_for_leader(
     return ValidatedRecords(batch.view, batch, source, append_ms, rebuilt is not None, checked.conversion)
 
 
-def _scan_replicated(view: memoryview) -> _Scan:
+def scan_replicated(view: memoryview) -> _Scan:
     """Check the sizes, checksums and offsets of the complete batches in one pass. Raises `CorruptRecordError`.
 
     Returns their bytes, first and last offset, max timestamp and its batch's last offset, whether the offsets increase,
@@ -78,7 +78,7 @@ def _scan_replicated(view: memoryview) -> _Scan:
     last_offset = offset_of_max = -1
     max_timestamp, increase = NO_TIMESTAMP, True
     epochs: list[tuple[int | None, int]] = []
-    produced: list[_Produced] = []
+    produced: list[Produced] = []
     current: Any = ...
     while at < size:
         base, length, leader_epoch, magic, crc, attributes, delta, _, timestamp, producer, epoch, sequence, _ = (

@@ -16,13 +16,13 @@ from odradek.log.files._missing_front import MISSING_FRONT
 from odradek.log.files._processes import process_directories
 from odradek.log.files._seals import lost_bases, read_seal, read_seals
 from odradek.log.files.checkpoint import (
-    _RECORDED_START,
     OFFSET_CHECKPOINTS,
+    RECORDED_START,
     START_CHECKPOINT,
     OffsetCheckpoint,
-    _read_checked,
-    _read_recorded_start,
-    _start_file,
+    read_checked,
+    read_recorded_start,
+    start_file,
 )
 from odradek.log.files.handles import file_names
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
@@ -194,7 +194,7 @@ class Verifier:
 
     def _what_is_no_file_of_it(self, directory: Path, logs: list[Path]) -> Iterator[Finding]:
         own = {log.with_suffix(suffix).name for log in logs for suffix in INDEX_SUFFIXES}
-        own |= {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA, START_CHECKPOINT, _RECORDED_START}
+        own |= {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA, START_CHECKPOINT, RECORDED_START}
         for path in sorted(directory.iterdir()):
             if path.is_dir() and path.name in own:
                 yield Finding(
@@ -280,11 +280,11 @@ class Verifier:
         except LogError as error:
             yield Finding(Severity.ERROR, str(directory / LEADER_EPOCH_CHECKPOINT), str(error))
         try:
-            _start_file(str(directory)).read()
+            start_file(str(directory)).read()
         except LogError as error:
             yield Finding(Severity.ERROR, str(directory / START_CHECKPOINT), str(error))
-        for recorded in (directory / _RECORDED_START, directory / MISSING_FRONT):
-            if recorded.is_file() and _read_checked(str(recorded)) is None:
+        for recorded in (directory / RECORDED_START, directory / MISSING_FRONT):
+            if recorded.is_file() and read_checked(str(recorded)) is None:
                 yield Finding(
                     Severity.WARNING, str(recorded), "is damaged; the broker ignores it, and keeps more records"
                 )
@@ -308,7 +308,7 @@ def _stored_epochs(directory: Path) -> LeaderEpochCache:
 def _lost_segments(directory: Path, bases: list[int]) -> Iterator[Finding]:
     """Those that a seal names, and the first ones if the log starts after its recorded start."""
     name, is_tiered = str(directory), (directory / START_CHECKPOINT).exists()
-    start = 0 if (directory / _RECORDED_START).is_dir() else _read_recorded_start(name)[0]
+    start = 0 if (directory / RECORDED_START).is_dir() else read_recorded_start(name)[0]
     seals = read_seals(name, file_names(directory))
     lost = lost_bases(bases, seals, start, is_tiered=is_tiered)
     for base in lost:

@@ -15,7 +15,7 @@ from odradek.network.client.connection import Connection, ConnectionFailed, Requ
 from odradek.timer._aside import run_aside
 
 if TYPE_CHECKING:
-    from odradek.network.client.connection import _Dial
+    from odradek.network.client.connection import Dial
     from odradek.network.protocol.message import Request
 
 MAX_ABANDONED: Final = 4
@@ -36,7 +36,7 @@ class PeerConnection(Connection):
         self._failure: Exception | None = None
         self._duplicate: socket.socket | None = None
 
-    def _begin(self, dial: _Dial) -> None:
+    def _begin(self, dial: Dial) -> None:
         self._dial = dial
 
     def call(self, message: Request, version: int, timeout_ms: int | None = None) -> Any:

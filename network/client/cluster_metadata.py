@@ -60,7 +60,7 @@ class ClusterMetadata:
     controller_id: int = -1
     cluster_id: str | None = None
     topics: dict[str, TopicMetadata] = field(default_factory=dict)
-    _isolated: Isolated | None = field(default=None, kw_only=True, repr=False, compare=False)
+    isolated: Isolated | None = field(default=None, kw_only=True, repr=False, compare=False)
     """It is set if the broker that has responded is isolated."""
 
     @staticmethod
@@ -70,7 +70,7 @@ class ClusterMetadata:
             response.controller_id,
             response.cluster_id,
             {each.name: _topic(each.name, each) for each in response.topics if each.name is not None},
-            _isolated=carried(response, Isolated),
+            isolated=carried(response, Isolated),
         )
 
     def leader(self, topic: str, partition: int) -> BrokerAddress | None:

@@ -38,7 +38,7 @@ _SILENCE_MS, _ASK_AGAIN_MS = 1_000, 100
 """After how long without progress `_has_left` is first asked, and then how often."""
 
 _OnSocket = Callable[[socket.socket], None]
-_Dial = Callable[[_OnSocket], tuple[socket.socket, Session | None]]
+Dial = Callable[[_OnSocket], tuple[socket.socket, Session | None]]
 """Connects and logs in. It passes each socket to its argument before it connects that socket."""
 
 
@@ -110,7 +110,7 @@ class Connection:
 
         self._begin(dial)
 
-    def _begin(self, dial: _Dial) -> None:
+    def _begin(self, dial: Dial) -> None:
         self._socket, self._session = dial(lambda sock: None)
 
     def _reach(self, on_socket: _OnSocket, timeout_ms: int, sock: socket.socket, address: Any) -> None:

@@ -24,10 +24,10 @@ NO_OP: Final = 1
 CLOSE_CONNECTION: Final = 2
 START_THROTTLING: Final = 3
 RESUME: Final = 4
-_STEP: Final = 5
-_AGAIN: Final = 6
-_CLOSE_LATER: Final = 7
-_READ_ON: Final = 8
+STEP: Final = 5
+AGAIN: Final = 6
+CLOSE_LATER: Final = 7
+READ_ON: Final = 8
 
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 _DROPPED: Final = memoryview(b"")
@@ -229,14 +229,14 @@ class Request:
     def close_later(self, delay_ms: int) -> None:
         """Serve what arrives within this time, and then close the connection. This must precede the response."""
         self.connection.is_closing = True
-        self.responder.respond(self, _CLOSE_LATER, delay_ms)
+        self.responder.respond(self, CLOSE_LATER, delay_ms)
 
     def read_on(self, depth: int, release: Callable[[], None]) -> None:
         """It has taken effect, so the next request of its API may start once fewer than `depth` are unanswered.
 
         `release` is called once, when its response has left the connection's queue or is dropped.
         """
-        self.responder.respond(self, _READ_ON, (depth, release))
+        self.responder.respond(self, READ_ON, (depth, release))
 
     def start_throttle(self, throttle_time_ms: int) -> None:
         """Stop reading from the connection for this time, counted from now; the response itself is not delayed."""
@@ -249,12 +249,12 @@ class Request:
 
     def continue_in_turn(self, work: Callable[[], None]) -> None:
         """For a group handler: do `work` before the turn ends, on another thread if a disk stops this one."""
-        self.responder.respond(self, _STEP, work)
+        self.responder.respond(self, STEP, work)
 
     def dispatch_again(self) -> None:
         """Have the request served as if it had just been read and had no group."""
         self.local_done_ns = 0
-        self.responder.respond(self, _AGAIN, None)
+        self.responder.respond(self, AGAIN, None)
 
     def __repr__(self) -> str:
         return f"Request({self.header!r}, {self.size} bytes, {self.connection.id})"

@@ -19,7 +19,7 @@ from odradek.network.server.inline import InlineRule
 from odradek.network.server.refusal import unserved
 from odradek.network.server.request import Request
 from odradek.network.server.request_channel import RequestChannel
-from odradek.network.server.response_writer import _has_hung_up
+from odradek.network.server.response_writer import has_hung_up
 from odradek.network.server.server_connection import KnownHeader, ServerConnection
 from odradek.network.server.turn import MAX_GROUPED_BYTES, Turn
 from odradek.timer.news import News
@@ -155,7 +155,7 @@ class RequestReader(Admission):
         """Read and serve what has come; `count` bytes of it are in the scratch buffer already."""
         if connection.flow.pauses or connection.ahead is not None:
             self._table.stop_reading(connection)  # until `resume`
-            if connection.info.on_hang_up and not connection.closed and _has_hung_up(connection.fd):
+            if connection.info.on_hang_up and not connection.closed and has_hung_up(connection.fd):
                 self._table.note_hang_up(connection)
             return
         connection.last_header = None

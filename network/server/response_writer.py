@@ -19,15 +19,15 @@ from odradek.network.server._baton import Baton, Replaced
 from odradek.network.server._flow import CLOSING, OUTPUT, THROTTLED
 from odradek.network.server.outbox import COLD, DONE, ShortFile, read_small_ranges
 from odradek.network.server.request import (
-    _AGAIN,
-    _CLOSE_LATER,
-    _READ_ON,
-    _STEP,
+    AGAIN,
     CLOSE_CONNECTION,
+    CLOSE_LATER,
     NO_OP,
+    READ_ON,
     RESUME,
     SEND,
     START_THROTTLING,
+    STEP,
 )
 from odradek.network.server.server_connection import ServerConnection
 
@@ -95,9 +95,9 @@ class ResponseWriter:
         """Take a response or a throttle marker for a request of this processor."""
         me, baton = get_ident(), self.baton
         was_away = baton.away.pop(me, None)
-        if kind != _AGAIN and (was_away or me == baton.holder):
+        if kind != AGAIN and (was_away or me == baton.holder):
             try:
-                if kind == _STEP:
+                if kind == STEP:
                     baton.steps.append(payload)
                 else:
                     self._deliver(request, kind, payload, request.response_ready_ns)
@@ -165,7 +165,7 @@ class ResponseWriter:
         """From any thread. While a request is in service its connection is not read, so the system is asked."""
         connection: ServerConnection = request.link
         # Should it be closed right now, and its number be another's, then the next to ask will know.
-        return connection.closed or _has_hung_up(connection.fd)
+        return connection.closed or has_hung_up(connection.fd)
 
     def deliver_queued(self) -> None:
         """Write every response that waits now."""
@@ -187,7 +187,7 @@ class ResponseWriter:
                 return
             if kind == SEND:
                 release_parts(payload)
-            elif kind == _READ_ON:
+            elif kind == READ_ON:
                 _, release = payload
                 release()
             request.link.flow.release(request)
@@ -205,15 +205,15 @@ class ResponseWriter:
                         self._end_due(connection)
                 elif not connection.flow.keeps((request, kind, payload)):
                     self._drop(request, kind, payload)
-            elif kind == _READ_ON:
+            elif kind == READ_ON:
                 connection.flow.read_on(request, *payload)
                 self.answered(connection)
-            elif kind in (RESUME, _STEP):
+            elif kind in (RESUME, STEP):
                 # Also if the connection has closed, as a request in the handler pool continues.
                 self.baton.run(call, payload)
-            elif kind == _AGAIN:
+            elif kind == AGAIN:
                 self.dispatch(request)
-            elif kind == _CLOSE_LATER:
+            elif kind == CLOSE_LATER:
                 self._table.loop.call_later(payload / 1000, self._end_input, connection)
             elif kind == START_THROTTLING and not connection.closed:
                 self._throttle(connection, payload)
@@ -453,7 +453,7 @@ class ResponseWriter:
             function(*arguments)
 
 
-def _has_hung_up(fd: int) -> bool:
+def has_hung_up(fd: int) -> bool:
     """Whether the peer has closed the connection, or at least its half of it, whatever bytes still wait before that.
     Other systems than Linux tell only when no bytes wait."""
     if _HUNG_UP is not None:

@@ -109,13 +109,13 @@ def odradek(context: click.Context) -> None:
 
 def main() -> None:
     """Entry point: errors that a person can cure end in one line and exit code 1."""
-    with _errors_reported():
+    with errors_reported():
         # On Windows click would replace patterns and variables in every argument, such as the `*` of an ACL.
         odradek.main(prog_name="odradek", standalone_mode=False, windows_expand_args=False)
 
 
 @contextlib.contextmanager
-def _errors_reported() -> Iterator[None]:
+def errors_reported() -> Iterator[None]:
     from odradek.client.errors import CommandError
 
     try:

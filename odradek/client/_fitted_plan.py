@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from odradek.client._space import FileSystem, Space, copies_of, shortage
-from odradek.client.cluster_balance import Broker, Placement, Plan, _partial_plan, make_plan
+from odradek.client.cluster_balance import Broker, Placement, Plan, make_plan, partial_plan
 from odradek.log.topic_partition import TopicPartition
 
 
@@ -38,7 +38,7 @@ def fitted_plan(
         plan = make_plan(with_room(brokers, space), placements, tolerance=tolerance)
         copies = copies_of(targets_of(plan), current)
     batch, targets = space.fit(copies), targets_of(plan)
-    plan = _partial_plan(brokers, placements, {tp: targets[tp] for tp in batch.partitions})
+    plan = partial_plan(brokers, placements, {tp: targets[tp] for tp in batch.partitions})
     plan.paths = space.required_paths(batch)
     return FittedPlan(plan, space.doubts(copies), {tp: short[tp] for tp in short if not copies.get(tp)} | batch.short)
 

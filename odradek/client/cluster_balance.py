@@ -354,7 +354,7 @@ def drain_plan(brokers: Sequence[Broker], placements: Sequence[Placement], leavi
     return _plan(placements, balancer, before)
 
 
-def _partial_plan(
+def partial_plan(
     brokers: Sequence[Broker], placements: Sequence[Placement], targets: Mapping[TopicPartition, list[int]]
 ) -> Plan:
     """The plan that makes only these changes."""

@@ -83,7 +83,7 @@ def avoid_tmpfs(plan: Plan) -> None:
 
 
 def _is_temporary(layout: Layout, directory: str) -> bool:
-    types = layout._file_systems()
+    types = layout.file_systems()
     around = [name for name in types if _real(directory).is_relative_to(_real(layout.root) / name.lstrip("/"))]
     nearest = max(around, key=len, default="/")
     return nearest in _TEMPORARY and types[nearest] == "tmpfs"

@@ -15,7 +15,7 @@ from odradek.dev.parent import end_with_parent
 def _attend(order: Order, server: BrokerServer) -> None:
     layout, topics, is_kraft, server.zookeeper_directory = order.for_program
     if order.number == 0:
-        Service(Plan(layout, {}, {}, topics=topics, _is_kraft=is_kraft))._start_monitor(server)
+        Service(Plan(layout, {}, {}, topics=topics, is_kraft=is_kraft)).start_monitor(server)
 
 
 if __name__ == "__main__":

@@ -44,9 +44,9 @@ class Layout:
 
     def mounts(self) -> set[str]:
         """All mount points. Unlike `os.path.ismount`, this finds bind mounts from the same file system."""
-        return set(self._file_systems())
+        return set(self.file_systems())
 
-    def _file_systems(self) -> dict[str, str]:
+    def file_systems(self) -> dict[str, str]:
         """The type of the file system at each mount point."""
         try:
             lines = os.fsdecode(self.path("/proc/self/mountinfo").read_bytes()).splitlines()

@@ -35,7 +35,7 @@ def choose(plan: Plan) -> None:
     if asks_for_kraft or settings.get("controller.quorum.voters", "").strip():
         _check_single_node(plan, roles)
         _replace_kraft(plan)
-        plan._is_kraft = True
+        plan.is_kraft = True
         plan.add_defaults({"odradek.initial.features": KAFKA4})  # its clients may expect Kafka 4
         plan.notes.append(
             "this is a single-node KRaft configuration. Odradek has no KRaft mode, so it runs one broker on the "

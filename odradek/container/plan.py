@@ -55,7 +55,7 @@ class Plan:
     cluster_id: str | None = None
     scram_users: dict[str, str] = field(default_factory=dict)
     topics: list[Topic] = field(default_factory=list)
-    _is_kraft: bool = False
+    is_kraft: bool = False
     """Whether the service was written as a KRaft node."""
 
     def variable(self, name: str, default: str = "") -> str:

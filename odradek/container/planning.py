@@ -29,7 +29,7 @@ _STEPS: tuple[Callable[[Plan], None], ...] = (
     variables.drop_service_links,
     variables.refuse_scripts,
     variables.read_files,
-    variables._join_lines,
+    variables.join_lines,
     images.detect,
     variables.run_commands,
     variables.note_unused,

@@ -54,7 +54,7 @@ def prepare_zookeeper(plan: Plan, zk: ZkClient) -> None:
         say(f"the configured cluster id has no effect: the volume belongs to cluster {stored_id}")
 
 
-def _most_replicas(context: BrokerContext) -> int:
+def most_replicas(context: BrokerContext) -> int:
     """The highest replication factor that a new topic can have now."""
     may_share = context.config.get_bool("odradek.replicas.share.machines")
     machine_of = {} if may_share else machine_by_broker(read_machines(context.zk))
@@ -84,7 +84,7 @@ class TopicCreator:
         context = self._context
         if context.zk.topic_exists(topic.name):
             return True
-        if _most_replicas(context) < topic.replicas:
+        if most_replicas(context) < topic.replicas:
             if topic.name not in self._announced:
                 self._announced.add(topic.name)
                 unit = "brokers" if context.machine is None else "machines"

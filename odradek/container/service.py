@@ -17,7 +17,7 @@ from odradek.broker.server_process import run_server
 from odradek.container import health, volumes
 from odradek.container._local_broker import announce
 from odradek.container.plan import Plan, RefusedError
-from odradek.container.provisioning import TopicCreator, _most_replicas, prepare_zookeeper, say
+from odradek.container.provisioning import TopicCreator, most_replicas, prepare_zookeeper, say
 from odradek.container.zookeeper import EmbeddedZooKeeper
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo_session import KazooSession
@@ -66,7 +66,7 @@ class Service:
             ids = {"broker.id.generation.enable": "true", "reserved.broker.max.id": str(reserved)}
             config = KafkaConfig(config.unresolved | ids)
         layout, program = self._plan.layout, (sys.executable, "-P", "-m", "odradek.container._process")
-        for_program = (layout, self._plan.topics, self._plan._is_kraft, self._open_volumes(config))
+        for_program = (layout, self._plan.topics, self._plan.is_kraft, self._open_volumes(config))
         return run_machine(
             Launch(config, layout.effective, count, None, program, for_program, self._zookeeper, prepare)
         )
@@ -95,10 +95,10 @@ class Service:
             prepare_zookeeper=partial(prepare_zookeeper, self._plan),
         )
         server.zookeeper_directory = embedded
-        self._start_monitor(server)
+        self.start_monitor(server)
         return server
 
-    def _start_monitor(self, server: BrokerServer) -> None:
+    def start_monitor(self, server: BrokerServer) -> None:
         announce(self._plan.layout, server.config)
         self._count_brokers_at_ms = server.clock.monotonic_ms() + _ALONE_MS
         topics = TopicCreator(self._plan.topics, server.context)
@@ -117,7 +117,7 @@ class Service:
             return _STARTING_MS
         if not self._has_started:
             self._has_started = True
-            _print_kafkas_lines(server.config, is_kraft=self._plan._is_kraft)
+            _print_kafkas_lines(server.config, is_kraft=self._plan.is_kraft)
         if server.clock.monotonic_ms() >= self._count_brokers_at_ms:
             self._count_brokers_at_ms = float("inf")
             _warn_of_too_few_brokers(server)
@@ -143,7 +143,7 @@ def _plaintext(server: BrokerServer) -> tuple[str, int] | None:
 
 def _warn_of_too_few_brokers(server: BrokerServer) -> None:
     """A Bitnami or wurstmeister service that is not recognised as one gets Kafka's default of 3, not 1."""
-    config, brokers = server.config, _most_replicas(server.context)
+    config, brokers = server.config, most_replicas(server.context)
     if _OFFSETS_REPLICAS not in config.originals and brokers < config.get_int(_OFFSETS_REPLICAS):
         unit = "brokers" if server.context.machine is None else "machines"
         say(

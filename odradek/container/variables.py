@@ -106,13 +106,13 @@ def _output(plan: Plan, name: str) -> str:
     raise RefusedError(f"{name} exited with status {done.returncode}" if done.returncode else f"{name} printed nothing")
 
 
-def _joined(name: str, value: str) -> str:
+def joined_lines(name: str, value: str) -> str:
     """YAML folds the line break after a backslash into a space. Such a backslash is removed only from a login module,
     outside its quotes, and from PEM text: in other values it may be part of a password."""
     value = _CONTINUATION.sub(r"\1", value)
     return _FOLDED.sub(r"\1", value) if names.key_of(name).endswith(_MULTI_LINE_KEYS) else value
 
 
-def _join_lines(plan: Plan) -> None:
+def join_lines(plan: Plan) -> None:
     """The other images write a variable into server.properties unescaped, so a final backslash continues a line."""
-    plan.variables |= {name: _joined(name, value) for name, value in plan.variables.items() if names.is_key(name)}
+    plan.variables |= {name: joined_lines(name, value) for name, value in plan.variables.items() if names.is_key(name)}

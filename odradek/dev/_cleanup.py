@@ -10,7 +10,7 @@ from odradek.client.errors import CommandError
 from odradek.client.group_offsets import as_partitions, list_offsets
 from odradek.dev.cluster import DevCluster
 from odradek.dev.polling import wait_until
-from odradek.dev.topics import _client
+from odradek.dev.topics import client_of
 from odradek.log.partition.retention import delete_old_segments
 from odradek.network.protocol.messages import delete_records
 from odradek.timer.clock import Clock
@@ -30,26 +30,26 @@ def apply_configs(cluster: DevCluster) -> None:
     """Have each active broker apply the changes that any broker has acknowledged. Raises CommandError and OSError."""
     for broker in cluster.brokers:
         if broker.is_active:
-            broker._ask("apply_configs", "")
+            broker.ask("apply_configs", "")
 
 
 def compact(cluster: DevCluster, clock: Clock, topic: str) -> None:
     """One pass of the cleaner over all records of each replica. Raises CommandError, OSError and ApiError."""
     apply_configs(cluster)
-    with _client(cluster) as client:
+    with client_of(cluster) as client:
         as_partitions(client, [topic])
     for broker in cluster.brokers:
         if broker.is_active:
-            broker._ask("compact", topic)
+            broker.ask("compact", topic)
 
 
 def apply_retention(cluster: DevCluster, clock: Clock, topic: str) -> None:
     """Delete the segments that are due, and then the expired records at the start of the next one, as if a segment
     had ended there. Raises CommandError, OSError and ApiError."""
     apply_configs(cluster)
-    with _client(cluster) as client:
+    with client_of(cluster) as client:
         partitions = as_partitions(client, [topic])
-        ages = [each._ask("apply_retention", topic) for each in cluster.brokers if each.is_active]
+        ages = [each.ask("apply_retention", topic) for each in cluster.brokers if each.is_active]
         if (retention_ms := max((each for each in ages if each is not None), default=-1)) < 0:
             return
         ends = list_offsets(client, partitions, LATEST)

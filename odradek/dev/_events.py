@@ -14,7 +14,7 @@ from odradek.client.group_view import GroupView, view
 from odradek.client.transaction import Transaction, TransactionError
 from odradek.dev.cluster import DevCluster
 from odradek.dev.polling import wait_until
-from odradek.dev.topics import _client
+from odradek.dev.topics import client_of
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata
 from odradek.network.protocol._replica_tags import MARK
@@ -53,7 +53,7 @@ def move_leader(cluster: DevCluster, clock: Clock, topic: str, partition: int, t
     target = min(others, key=lambda each: each not in found.isr) if to is None else to
     _settled(cluster, clock, topic, partition, lambda now: target in now.isr, f"is not in sync on broker {target}")
     order = [target, *(each for each in found.replicas if each != target)]
-    with _client(cluster) as client:
+    with client_of(cluster) as client:
         moved = reassignments.ReassignablePartition(partition_index=partition, replicas=order)
         topics = [reassignments.ReassignableTopic(name=topic, partitions=[moved])]
         response = client.call_controller(reassignments.AlterPartitionReassignmentsRequest(topics=topics))
@@ -100,7 +100,7 @@ def _settled(
 
 def coordinator(cluster: DevCluster, clock: Clock, group: str) -> int:
     """The group's coordinator, once that is an active broker."""
-    with _client(cluster) as client:
+    with client_of(cluster) as client:
 
         def is_active() -> bool:
             return cluster.broker(client.coordinator(group, refresh=True).id).is_active
@@ -113,17 +113,17 @@ def coordinator(cluster: DevCluster, clock: Clock, group: str) -> int:
 def rebalance(cluster: DevCluster, clock: Clock, group: str) -> None:
     """Start a rebalance that moves partitions. A share group has no such step, so its members are removed."""
     broker = cluster.broker(coordinator(cluster, clock, group))
-    with _client(cluster) as client:
+    with client_of(cluster) as client:
         found = view(client, group)
         if not found.members:
             raise CommandError(f"group {group} has no members")
-        if not broker._ask("rebalance", group):
+        if not broker.ask("rebalance", group):
             remove_members(client, found)
 
 
 def remove_member(cluster: DevCluster, clock: Clock, group: str, member_id: str) -> None:
     """As at the end of its session. Nothing happens if the group has no such member."""
-    with _client(cluster) as client:
+    with client_of(cluster) as client:
         found = view(client, group)
         remove_members(client, replace(found, members=[each for each in found.members if each.member_id == member_id]))
 
@@ -147,7 +147,7 @@ def remove_members(client: ClusterClient, group: GroupView) -> None:
 
 def fence(cluster: DevCluster, clock: Clock, transactional_id: str) -> None:
     """Take the id over as a new producer would, which aborts its open transaction."""
-    with _client(cluster) as client:
+    with client_of(cluster) as client:
         request = DescribeTransactionsRequest(transactional_ids=[transactional_id])
         (found,) = client.call_coordinator(transactional_id, TRANSACTION_COORDINATOR, request).transaction_states
         check_code(found.error_code, None, f"transactional id {transactional_id}")

@@ -23,7 +23,7 @@ from odradek.dev.cluster import HOST
 from odradek.dev.log_tail import LogTail
 from odradek.dev.polling import wait_until
 from odradek.dev.private_files import write_private
-from odradek.dev.processes import ODRADEK, ManagedProcess, _Server
+from odradek.dev.processes import ODRADEK, LoggedServer, ManagedProcess
 from odradek.dev.restarts import Restarts
 from odradek.log.files.properties_text import format_properties
 from odradek.network.addresses import create_server
@@ -225,7 +225,7 @@ class DevRegistry:
         self._is_ready = False
         self._restarts.on_start(self._clock.monotonic_ms())
         log_file = registry_log(plan.directory)
-        self._process = _Server("schema registry", command, log_file, tied=True, descriptors=descriptors)
+        self._process = LoggedServer("schema registry", command, log_file, tied=True, descriptors=descriptors)
         self._enter(RUNNING)
         return self._process
 

@@ -16,7 +16,7 @@ from odradek.dev.cluster import DevCluster
 from odradek.dev.polling import wait_until
 from odradek.dev.security import DevSecurity
 from odradek.dev.topics import delete_topics
-from odradek.dev.users import _registry_denials, initial_acls
+from odradek.dev.users import initial_acls, registry_denials
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages import alter_client_quotas as quotas
@@ -55,7 +55,7 @@ def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock, regis
         _delete_quotas(client)
         apply_configs(cluster)
         has_users = security is not None and security.has_users
-        _replace_acls(client, clock, _registry_denials() + initial_acls() if has_users else [])
+        _replace_acls(client, clock, registry_denials() + initial_acls() if has_users else [])
         names = [name for name, topic in client.metadata().topics.items() if not topic.internal]
     delete_topics(cluster, clock, names)
 
@@ -69,7 +69,7 @@ def _delete_groups(cluster: DevCluster, client: ClusterClient, clock: Clock) -> 
     with_members = sorted(each.group_id for each in groups if each.group_state not in _WITHOUT_MEMBERS)
 
     def connected() -> list[str]:
-        return [name for name in with_members if cluster.broker(client.coordinator(name).id)._ask("is_connected", name)]
+        return [name for name in with_members if cluster.broker(client.coordinator(name).id).ask("is_connected", name)]
 
     if not wait_until(lambda: not connected(), clock, _EXIT_MS, _LOOK_MS) and (active := connected()):
         raise CommandError(f"nothing was reset: close the consumers of group {', '.join(active)} first")

@@ -63,9 +63,9 @@ class Steering:
             case "restart":
                 return supervisor.restart(request["broker"])
             case "stop_broker":
-                return supervisor._stop_broker(request["broker"])
+                return supervisor.stop_broker(request["broker"])
             case "start_broker":
-                return supervisor._revive(request["broker"])
+                return supervisor.revive(request["broker"])
             case "stop_registry":
                 return None if supervisor.registry is None else supervisor.registry.stop()
             case "leader" | "move_leader" | "coordinator" | "rebalance" | "remove_member" | "fence" as event:
@@ -99,7 +99,7 @@ class Steering:
                 raise CommandError(f"unknown request {other!r} to the dev cluster's supervisor")
 
     def _ask_all(self, question: str, subject: str | int) -> list[Any]:
-        return [broker._ask(question, subject) for broker in self._supervisor.cluster.brokers if broker.is_active]
+        return [broker.ask(question, subject) for broker in self._supervisor.cluster.brokers if broker.is_active]
 
     def _add(self, rule: Rule) -> dict[str, Any]:
         try:

@@ -16,7 +16,7 @@ from odradek.broker.http.inherited import LISTENER_FD
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.dev.private_files import write_private
-from odradek.dev.processes import ODRADEK, ManagedProcess, _Server, is_listening
+from odradek.dev.processes import ODRADEK, LoggedServer, ManagedProcess, is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import Clock
@@ -113,12 +113,12 @@ class DevBroker:
             environment[LISTENER_FD] = str(console.fileno())
             inherited.append(console)
         if self._faults is not None:
-            self._close_control()
+            self.close_control()
             self._control = Channel()
             command = ["_dev-server", str(self._config), self._log_level, str(self._faults), self._control.name]
             environment |= self._control.environment
             inherited += self._control.inherited
-        self.process = _Server(
+        self.process = LoggedServer(
             f"broker {self.broker_id}",
             [*ODRADEK, *command],
             self.log_file,
@@ -129,7 +129,7 @@ class DevBroker:
         for each in inherited:
             each.close()
 
-    def _ask(self, question: str, subject: str | int) -> Any:
+    def ask(self, question: str, subject: str | int) -> Any:
         """A question to `odradek.dev._faults.server.DevServer`. Raises CommandError and OSError."""
         assert self._control is not None
         if (control := self._control.connection(_ANSWER_TIMEOUT_S if self.is_running else 0)) is None:
@@ -145,7 +145,7 @@ class DevBroker:
                     return answer
         raise ConnectionError(f"broker {self.broker_id} has exited")
 
-    def _has_started(self, wait_ms: int) -> bool:
+    def has_started(self, wait_ms: int) -> bool:
         """Whether a new process has finished its start, or ended, within that time. Ask before any question."""
         assert self._control is not None
         if (control := self._control.connection(wait_ms / 1000)) is None:
@@ -154,7 +154,7 @@ class DevBroker:
             selector.register(control, selectors.EVENT_READ)
             return bool(selector.select(wait_ms / 1000))
 
-    def _close_control(self) -> None:
+    def close_control(self) -> None:
         if self._control is not None:
             self._control.close()
 
@@ -232,9 +232,9 @@ _ONE_MACHINE = {
     "odradek.disk.use.root.blocks": "true",  # its ZooKeeper runs as the same user
 }
 # Only a plain `odradek dev` has this, because a cluster for tests must treat consumers as Kafka does.
-_QUICK_RESTARTS = {"odradek.group.disconnect.grace.ms": "5000"}
+QUICK_RESTARTS = {"odradek.group.disconnect.grace.ms": "5000"}
 # For the same reason, only a cluster for tests has this.
-_KAFKAS_SHARE_GROUPS = {"odradek.share.isolation.level": "read_uncommitted"}
+KAFKAS_SHARE_GROUPS = {"odradek.share.isolation.level": "read_uncommitted"}
 
 
 class DevCluster:
@@ -354,4 +354,4 @@ class DevCluster:
         for process in running:
             process.stop()
         for broker in self.brokers:
-            broker._close_control()
+            broker.close_control()

@@ -91,10 +91,10 @@ class ManagedProcess:
 
     def kill(self) -> None:
         """SIGKILL to it and to what it has started in its session, and reap it."""
-        self._send_kill()
+        self.send_kill()
         self._process.wait()
 
-    def _send_kill(self) -> None:
+    def send_kill(self) -> None:
         if self.is_running:
             with contextlib.suppress(ProcessLookupError):
                 kill_session(self._process)
@@ -119,7 +119,7 @@ class ManagedProcess:
         return ""
 
 
-class _Server(ManagedProcess):
+class LoggedServer(ManagedProcess):
     """A server with a log file. It is forked, and then always tied, if this process has a suitable template."""
 
     _template = TEMPLATE

@@ -162,7 +162,7 @@ class Supervisor:
             self._start(broker)
 
         def serves() -> bool:
-            have_started = all(each._has_started(_LOOK_MS) for each in self.cluster.brokers)
+            have_started = all(each.has_started(_LOOK_MS) for each in self.cluster.brokers)
             return (self._zookeeper is None or self._zookeeper.is_ready()) and have_started and self.cluster.serves()
 
         self._wait(serves, goes_on, deadline_ms, _AGREEMENT_MS)
@@ -259,7 +259,7 @@ class Supervisor:
         if at_once:
             for server in (*(cluster.brokers if cluster else ()), zookeeper):
                 if server is not None and server.process is not None:
-                    server.process._send_kill()
+                    server.process.send_kill()
         if cluster is not None:
             cluster.stop()
         if zookeeper is not None:
@@ -352,9 +352,9 @@ class Supervisor:
         broker = self.cluster.broker(broker_id)
         self._down.add(broker_id)
         broker.stop()
-        self._revive(broker_id)
+        self.revive(broker_id)
 
-    def _stop_broker(self, broker_id: int) -> None:
+    def stop_broker(self, broker_id: int) -> None:
         """A controlled shutdown; the others know of it when this returns. Raises CommandError."""
         cluster = self.cluster
         self._down.add(broker_id)
@@ -367,7 +367,7 @@ class Supervisor:
                 f"the others still list broker {broker_id} {RESTART_TIMEOUT_MS // 1000} s after its stop"
             )
 
-    def _revive(self, broker_id: int) -> None:
+    def revive(self, broker_id: int) -> None:
         """Resume or start the broker as needed; it serves with the others when this returns. Raises CommandError."""
         broker = self.cluster.broker(broker_id)
         if broker.is_running:

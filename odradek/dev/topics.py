@@ -47,7 +47,7 @@ class InitialTopic(NamedTuple):
 def ensure_topic(cluster: DevCluster, clock: Clock, topic: InitialTopic, tell: Callable[[str], None]) -> None:
     """Create the topic. One that exists stays as it is, with a warning if it differs. Raises CommandError."""
     try:
-        with _client(cluster) as client:
+        with client_of(cluster) as client:
             _create(client, *topic, {}, exist_ok=True)
             _wait(cluster, clock, topic.name, known=True)
             partitions = client.topic(topic.name).partitions
@@ -67,7 +67,7 @@ def create_topic(
     config: Mapping[str, str],
 ) -> None:
     """-1 stands for the brokers' defaults. Raises CommandError."""
-    with _client(cluster) as client:
+    with client_of(cluster) as client:
         _create(client, name, partitions, replication_factor, config, exist_ok=False)
     _wait(cluster, clock, name, known=True)
 
@@ -88,7 +88,7 @@ def delete_topic(cluster: DevCluster, clock: Clock, name: str) -> None:
 
 def delete_topics(cluster: DevCluster, clock: Clock, names: list[str]) -> None:
     """If all brokers run, the names can be used again when this returns. Raises CommandError."""
-    with _client(cluster) as client:
+    with client_of(cluster) as client:
         # Both fields say the same in different versions of the request.
         states = [DeleteTopicState(name=name) for name in names]
         request = DeleteTopicsRequest(topics=states, topic_names=names, timeout_ms=_TIMEOUT_MS)
@@ -110,7 +110,7 @@ def _are_free(client: ClusterClient, names: list[str]) -> bool:
     return all(each.error_code != ErrorCode.TOPIC_ALREADY_EXISTS for each in results)
 
 
-def _client(cluster: DevCluster) -> ClusterClient:
+def client_of(cluster: DevCluster) -> ClusterClient:
     active = [broker for broker in cluster.brokers if broker.is_active]
     if not active:
         raise CommandError("no broker is running")

@@ -65,7 +65,7 @@ def make_missing(client: ClusterClient, security: DevSecurity) -> list[str]:
     _check([(answer.error_code, answer.error_message)])
     there = {result.user for result in answer.results}
     missing = [user for user in USERS if user not in there or user in security.new]
-    results = client.call_any(CreateAclsRequest(creations=_registry_denials())).results
+    results = client.call_any(CreateAclsRequest(creations=registry_denials())).results
     _check((result.error_code, result.error_message) for result in results)
     if missing:
         _make(client, missing, security)
@@ -89,7 +89,7 @@ def initial_acls(users: Iterable[str] = USERS) -> list[AclCreation]:
     ]
 
 
-def _registry_denials() -> list[AclCreation]:
+def registry_denials() -> list[AclCreation]:
     """Only super users may touch the registry's topic or fence its writer: a record there can erase any schema."""
     resources = (ResourceType.TOPIC, "_schemas"), (ResourceType.TRANSACTIONAL_ID, "odradek-registry-_schemas")
     return [

@@ -18,7 +18,7 @@ from odradek.client.errors import CommandError, MissingPrerequisiteError
 from odradek.dev import java_attendant, parent
 from odradek.dev.java import find_java
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ODRADEK, ManagedProcess, _Server
+from odradek.dev.processes import ODRADEK, LoggedServer, ManagedProcess
 from odradek.timer.clock import Clock
 
 MAIN_CLASS = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
@@ -225,7 +225,7 @@ class EmbeddedZooKeeper(_ServerProcess):
         super().__init__(host, port)
         store = ["--in-memory"] if data_dir is None else ["--data-dir", str(data_dir.absolute())]
         command = [*ODRADEK, "zookeeper", *store, "--host", host, "--port", str(port)]
-        self.process = _Server("zookeeper", command, log_file, environment=environment, tied=True)
+        self.process = LoggedServer("zookeeper", command, log_file, environment=environment, tied=True)
 
 
 def is_serving(host: str, port: int) -> bool:

@@ -21,7 +21,7 @@ import referencing
 import referencing.jsonschema
 from referencing.exceptions import Unresolvable
 
-from odradek.schemas.json_references import _ONLY_LOCAL
+from odradek.schemas.json_references import ONLY_LOCAL_REFERENCES
 
 Node: TypeAlias = dict[str, Any]
 
@@ -201,7 +201,7 @@ class Translation:
             else:
                 found = resolver.lookup(reference)
         except Unresolvable:
-            raise TranslationError(f"the $ref {reference} cannot be resolved: {_ONLY_LOCAL}") from None
+            raise TranslationError(f"the $ref {reference} cannot be resolved: {ONLY_LOCAL_REFERENCES}") from None
         if id(found.contents) not in self._checked:  # it may lie under a keyword that the metaschema does not know
             self._check(found.contents, self._drafts.get(id(found.contents), draft), reference)
         return found.contents, found.resolver

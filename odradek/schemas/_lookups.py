@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 from odradek.schemas._identity import Guid
 from odradek.schemas._patience import Patience
 from odradek.schemas.errors import RegistryError, UnknownSchemaError
-from odradek.schemas.registry import HttpRegistry, Registry, _known
+from odradek.schemas.registry import HttpRegistry, Registry, known_schemas
 
 _MISSES = 8
 
@@ -44,11 +44,11 @@ class _BatchRegistry(HttpRegistry):
 
     def _highest_id(self) -> int | None:
         """A registry tells it only together with a schema, which this user may be denied, and some never do."""
-        known = [each for each in (*self.known_ids, *_known(self.place)) if not isinstance(each, Guid)]
+        known = [each for each in (*self.known_ids, *known_schemas(self.place)) if not isinstance(each, Guid)]
         query = urlencode({"fetchMaxId": "true", **({"subject": self.subject} if self.subject else {})})
         with contextlib.suppress(RegistryError):
             impatient = replace(self, patience=Patience())  # the answer only saves requests
-            found = impatient._get(f"schemas/ids/{max(known, default=1)}?{query}").get("maxId")
+            found = impatient.get(f"schemas/ids/{max(known, default=1)}?{query}").get("maxId")
             if type(found) is int and found >= max(known, default=1):
                 return found
         return None

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import urljoin
 
-_ONLY_LOCAL = "only references within the schema and to its registry references are supported"
+ONLY_LOCAL_REFERENCES = "only references within the schema and to its registry references are supported"
 _BUNDLED = "odradek-references"
 # Keywords whose values are data, and keywords whose values map arbitrary names to schemas.
 _DATA = frozenset({"const", "default", "enum", "examples"})

@@ -8,10 +8,8 @@ from typing import Any
 from odradek.network._input_limits import load_json
 from odradek.schemas._json_translations import documents, explained
 from odradek.schemas.errors import UnsupportedSchemaError
-from odradek.schemas.json_references import _ONLY_LOCAL, bundled
+from odradek.schemas.json_references import bundled
 from odradek.schemas.registry import Schema
-
-ONLY_LOCAL = _ONLY_LOCAL
 
 
 def parse_json_schema(schema: Schema) -> Any:

@@ -34,10 +34,10 @@ def is_descriptor(text: str) -> bool:
 
 def files_of(schema: Schema) -> Iterable[Any]:
     """FileDescriptorProtos, each after those it imports; the schema's own is MAIN. Raises UnsupportedSchemaError."""
-    return _read(schema)[0]
+    return read_files(schema)[0]
 
 
-def _read(schema: Schema) -> tuple[Iterable[Any], bool]:
+def read_files(schema: Schema) -> tuple[Iterable[Any], bool]:
     """The files, and whether they hold all that the texts say. Text that protoc refuses is tried again rewritten."""
     texts = {**dict(schema.references), MAIN: schema.text}
     sources = {name: text for name, text in texts.items() if not is_descriptor(text)}

@@ -105,7 +105,7 @@ class HttpRegistry:
 
     def by_id(self, number: int) -> Schema:
         """The schema with this id."""
-        cache = _known(self.place)
+        cache = known_schemas(self.place)
         known = cache.get(number)
         if known is None:
             known = self._schema(number, self._id(number), self.subject or "")
@@ -127,13 +127,13 @@ class HttpRegistry:
     def _id(self, number: int) -> dict[str, Any]:
         """Looks under the subject, then in its whole context: a topic may hold records of several subjects."""
         if isinstance(number, Guid):  # they are unique across contexts
-            return self._get(f"{_GUIDS}{number}")
+            return self.get(f"{_GUIDS}{number}")
         if number > MAX_REGISTRY_ID:  # a registry cannot parse it, and responds as if the route were missing
             raise UnknownSchemaError(f"the registry has no schema {number}: ids end at {MAX_REGISTRY_ID}")
 
         def under(subject: str) -> dict[str, Any]:
             query = f"?subject={urllib.parse.quote(subject, safe='')}" if subject else ""
-            return self._get(f"schemas/ids/{number}{query}")
+            return self.get(f"schemas/ids/{number}{query}")
 
         subject = self.subject or ""
         try:
@@ -144,7 +144,7 @@ class HttpRegistry:
         return under(context_of(subject))
 
     def _version(self, subject: str, version: str, query: str = "") -> dict[str, Any]:
-        return self._get(f"subjects/{urllib.parse.quote(subject, safe='')}/versions/{version}{query}")
+        return self.get(f"subjects/{urllib.parse.quote(subject, safe='')}/versions/{version}{query}")
 
     def _schema(self, number: int, answer: Mapping[str, Any], subject: str) -> Schema:
         found: dict[str, str] = {}
@@ -169,7 +169,7 @@ class HttpRegistry:
             self._follow(referred, target, found, (*within, name))
             found[name] = referred["schema"]
 
-    def _get(self, path: str) -> dict[str, Any]:
+    def get(self, path: str) -> dict[str, Any]:
         return self._retried(path, self._ask)
 
     def _retried(self, path: str, ask: Callable[[str, str], _T]) -> _T:
@@ -277,7 +277,7 @@ def _in_context(subject: str | None, context: str | None) -> str | None:
 
 
 @functools.lru_cache(maxsize=16)
-def _known(place: str) -> OrderedDict[int, Schema]:
+def known_schemas(place: str) -> OrderedDict[int, Schema]:
     """Schemas of a registry that this process has seen, the last used last. Python workers live longer than a task."""
     return OrderedDict()
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from pathlib import Path, PurePosixPath
 
 from odradek.container import names
-from odradek.container.variables import _joined
+from odradek.container.variables import joined_lines
 from odradek.errors import ClusterError
 
 _OF_LISTENER = "listener.name."
@@ -30,7 +30,7 @@ _USE_STORES = "set KAFKA_SSL_KEYSTORE_LOCATION, KAFKA_SSL_TRUSTSTORE_LOCATION an
 def normalized(env: Mapping[str, object]) -> dict[str, str]:
     """With Bitnami's `KAFKA_CFG_X` as `KAFKA_X`, and each value on one line, as a properties file needs it."""
     renamed = {re.sub(f"^{names.BITNAMI_PREFIX}", names.PREFIX, name): str(value) for name, value in env.items()}
-    return {name: re.sub(r"\s*[\r\n]\s*", " ", _joined(name, value)).strip() for name, value in renamed.items()}
+    return {name: re.sub(r"\s*[\r\n]\s*", " ", joined_lines(name, value)).strip() for name, value in renamed.items()}
 
 
 def broker_settings(env: Mapping[str, str], listeners: Collection[str], ignored: Collection[str]) -> dict[str, str]:

@@ -44,7 +44,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 _LOCAL_IP, _LOOPBACK = "SPARK_LOCAL_IP", "127.0.0.1"
 _SPLIT_BYTES = "odradek.remote.split.bytes"
-_SPLITTING = ("minpartitions", "maxrecordsperpartition", _SPLIT_BYTES)
+SPLITTING = ("minpartitions", "maxrecordsperpartition", _SPLIT_BYTES)
 """The options that these jobs refuse."""
 
 
@@ -411,7 +411,7 @@ class Files:
         finally:
             stream.close()
 
-    def _line_with(self, name: str, text: str) -> str | None:
+    def line_with(self, name: str, text: str) -> str | None:
         """The first line of a file that contains a text. What follows it is not read."""
         stream = self._fs.open(self.path(name))
         try:
@@ -425,7 +425,7 @@ class Files:
         return getattr(self._jvm, "org.apache.commons.io.IOUtils")
 
 
-def _unsplit(options: Mapping[str, str]) -> dict[str, str]:
+def unsplit(options: Mapping[str, str]) -> dict[str, str]:
     """The source's options, without the splitting that a store brings by default."""
     has_store = any(name.lower() == "odradek.remote.store" for name in options)
     return {**options, _SPLIT_BYTES: "0"} if has_store else dict(options)

@@ -78,18 +78,18 @@ class Position:
         returned = {partition: offset for partition, offset in left.items() if partition in later.offsets}
         return returned | {each: offset for each, offset in self.offsets.items() if each[0] not in recreated}
 
-    def _whole(self) -> Position:
+    def whole(self) -> Position:
         """With the partitions that were left among the others."""
         if self.left is None:
             return self
         return Position({**self.left.offsets, **self.offsets}, {**self.left.topic_ids, **self.topic_ids})
 
-    def _leaving(self, earlier: Position, is_subscribed: Callable[[str], bool]) -> Position:
+    def leaving(self, earlier: Position, is_subscribed: Callable[[str], bool]) -> Position:
         """With the partitions of an earlier position that it lacks as `left`.
 
         A subscribed topic without an id is forgotten: it was deleted, and its successor could not be told from it.
         """
-        known = earlier._whole()
+        known = earlier.whole()
         offsets = {
             (topic, number): at
             for (topic, number), at in known.offsets_valid_in(self).items()

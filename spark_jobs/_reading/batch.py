@@ -23,7 +23,7 @@ from odradek.spark_jobs._reading.row_filter import RowFilter
 from odradek.spark_jobs._reading.tasks import RangePartition, divided, fetch_rows
 from odradek.spark_jobs._settings.contact import Contact
 from odradek.spark_jobs._settings.options import ByOffset, Partition, ReadOptions
-from odradek.spark_jobs.cluster import ClusterMetadata, _of_task, data_loss_reporter
+from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter, metadata_of_task
 from odradek.spark_jobs.compat import InputPartition
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.worker import task as worker_task
@@ -98,7 +98,7 @@ class OdradekReader(FilteredReader):
 
 def _metadata(options: ReadOptions) -> contextlib.AbstractContextManager[ClusterMetadata | WithoutBrokers]:
     if options.bootstrap_servers:
-        return _of_task(options)
+        return metadata_of_task(options)
     from odradek.spark_jobs._remote.without_brokers import WithoutBrokers
 
     return contextlib.closing(WithoutBrokers(options))

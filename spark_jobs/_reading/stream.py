@@ -36,8 +36,8 @@ from odradek.spark_jobs.compat import (
     ReadMaxRows,
     ReadMinRows,
     SupportsTriggerAvailableNow,
-    _simple_reader_class,
     check_rate_limits,
+    simple_reader_class,
 )
 from odradek.timer.clock import Clock, SystemClock, pause
 
@@ -92,7 +92,7 @@ class StreamPlanner:
             {each: at for each, at in end.offsets.items() if at > offsets.get(each, at)} if limit is None else {}
         )
         following = Position(offsets, end.topic_ids, valid if is_first else None, latest=unreached or None)
-        following = following._leaving(begin, self._options.subscription.matches)
+        following = following.leaving(begin, self._options.subscription.matches)
         return start if following == begin and not is_first else following.to_json()
 
     def initial_offset(self) -> OffsetJson:
@@ -316,7 +316,7 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
         """Right after `partitions`, Spark takes the rows of a reader of its "simple" class and keeps them in the JVM,
         so that the task needs no Python worker. At other times it would not ask such a reader for the latest offsets.
         """
-        return type(self) if self._rows is None else _simple_reader_class()
+        return type(self) if self._rows is None else simple_reader_class()
 
     def getCache(self, start: dict[str, Any], end: dict[str, Any]) -> Iterator[pa.RecordBatch]:
         rows, self._rows = self._rows, None

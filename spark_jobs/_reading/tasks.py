@@ -104,11 +104,11 @@ def read_range(
         freeze_imports()
         return
     # Imported by the tasks that need them: each new Python worker pays for what is imported at its start.
-    from odradek.spark_jobs.cluster import _of_task
+    from odradek.spark_jobs.cluster import metadata_of_task
     from odradek.spark_jobs.worker import task as worker_task
 
     Contact(options.bootstrap_servers).set()  # the driver has planned this task
-    with worker_task(), _of_task(options) as cluster:
+    with worker_task(), metadata_of_task(options) as cluster:
         for part in parts:
             batches = fetch_rows(cluster, options, part)
             yield from batches if row_filter is None else row_filter.apply(batches)

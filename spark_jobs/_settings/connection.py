@@ -104,12 +104,12 @@ def client_settings(given: Mapping[str, str]) -> ClientSettings:
         ),
         reconnect_backoff_ms=count(given, "kafka.reconnect.backoff.ms", default.reconnect_backoff_ms),
         reconnect_backoff_max_ms=count(given, "kafka.reconnect.backoff.max.ms", default.reconnect_backoff_max_ms),
-        max_idle_ms=_count_or_unset(given, "kafka.connections.max.idle.ms", default.max_idle_ms),
+        max_idle_ms=count_or_unset(given, "kafka.connections.max.idle.ms", default.max_idle_ms),
         lookup_attempts=count(given, "fetchOffset.numRetries", default.lookup_attempts),
     )
 
 
-def _count_or_unset(given: Mapping[str, str], name: str, default: int) -> int:
+def count_or_unset(given: Mapping[str, str], name: str, default: int) -> int:
     """Read an option that may also be -1. Raises OptionError."""
     return -1 if given.get(name, "").strip() == "-1" else count(given, name, default)
 
@@ -126,14 +126,14 @@ def client_security_of(given: Mapping[str, str]) -> ClientSecurity:
 def socket_wrapper(security: ClientSecurity, clock: Clock) -> SocketWrapper | None:
     """What is done to each connected socket, where the connection is made; None for plain text. Raises OptionError,
     which names the machine, for a file that is not there."""
-    resolved = _resolved_security(security)
+    resolved = resolved_security(security)
     try:
         return resolved.wrapper(clock)
     except ValueError as error:
         raise _told(error) from None
 
 
-def _resolved_security(security: ClientSecurity) -> ClientSecurity:
+def resolved_security(security: ClientSecurity) -> ClientSecurity:
     """With the values that its placeholders and its JAAS file have now, on this machine. Raises OptionError."""
     try:
         return ClientSecurity(tuple(with_jvm_login(resolve(dict(security.properties), parse_properties)).items()))
@@ -171,7 +171,7 @@ def connection_options(options: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in options.items() if name.lower().startswith(_OF_CONNECTIONS)}
 
 
-def _lookup_options(options: Mapping[str, str]) -> dict[str, str]:
+def lookup_options(options: Mapping[str, str]) -> dict[str, str]:
     """Select the `connection_options`, and those that say how long a read waits for the cluster."""
     return {name: value for name, value in options.items() if name.lower().startswith(_OF_CONNECTIONS + _OF_LOOKUPS)}
 

@@ -19,12 +19,12 @@ from odradek.spark_jobs._settings.connection import (
     BOOTSTRAP,
     CLIENT_ID,
     ClientSettings,
-    _count_or_unset,
     client_security_of,
+    count_or_unset,
     required_bootstrap,
 )
 from odradek.spark_jobs._settings.connection import client_settings as client_settings
-from odradek.spark_jobs.option_table import OptionError, _is_number, check_names
+from odradek.spark_jobs.option_table import OptionError, check_names, is_number
 from odradek.spark_jobs.option_table import count as count
 from odradek.spark_jobs.option_table import positive as positive
 
@@ -185,7 +185,7 @@ class ReadOptions:
             check_crcs=flag(given, "kafka.check.crcs", True),
             track_topic_ids=flag(given, "odradek.track.topic.ids", True),
             single_query=flag(given, "odradek.single.query", False),
-            receive_buffer_bytes=_count_or_unset(given, "kafka.receive.buffer.bytes", -1),
+            receive_buffer_bytes=count_or_unset(given, "kafka.receive.buffer.bytes", -1),
             client=client_settings(given),
             store=store,
             records_per_task=_records_per_task(given),
@@ -309,7 +309,7 @@ def _by_partition(text: str, option: str) -> dict[Partition, int]:
         if not isinstance(partitions, dict):
             raise OptionError(f"option {option}: {topic!r} needs an object of partitions; {example}")
         for partition, value in partitions.items():
-            if not _is_number(partition) or type(value) is not int:
+            if not is_number(partition) or type(value) is not int:
                 raise OptionError(
                     f"option {option}: invalid entry {partition!r}: {value!r} for topic {topic!r}; {example}"
                 )

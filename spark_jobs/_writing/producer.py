@@ -79,7 +79,7 @@ class Producer(ClientProducer):
         return ProduceError(f"records for {partition} were not acknowledged within {limit}: {reason}", failure)
 
 
-class _ContinuingProducer(Producer):
+class ContinuingProducer(Producer):
     """Continues the producer id and sequences of its client's previous task, since brokers remember each id for a day.
 
     The client must be borrowed from `KeptClients`, which discards it when a task fails. A broker may have stored that

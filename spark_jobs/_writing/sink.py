@@ -31,7 +31,7 @@ from odradek.spark_jobs._writing import effectively_once as once
 from odradek.spark_jobs._writing.aborting import abort_earlier_run, abort_write
 from odradek.spark_jobs._writing.columns import check_rows
 from odradek.spark_jobs._writing.outages import can_abort, greet, look_up, warn_of_open_transactions
-from odradek.spark_jobs._writing.producer import Producer, _ContinuingProducer
+from odradek.spark_jobs._writing.producer import ContinuingProducer, Producer
 from odradek.spark_jobs._writing.replays import OWN_ID_CURE, Place, Prepared, ReplayError
 from odradek.spark_jobs._writing.runs import Commit, last_commit, note_commit, warn_of_speculation_in_task
 from odradek.spark_jobs._writing.tally import Tallies, columns_of, rows_by_topic
@@ -185,7 +185,7 @@ def write_batches(
             greet(options, client)
             return Written(0, 0)
         look_up(options, client)
-        producer = _ContinuingProducer(options, client, clock)
+        producer = ContinuingProducer(options, client, clock)
         with contextlib.closing(producer):
             spread = _Spread(options, producer)
             for table in _gathered(itertools.chain([first], batches)):

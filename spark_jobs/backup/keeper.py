@@ -45,7 +45,7 @@ class Keeper:
 
     def __call__(self) -> None:
         position, schemas = noted_position(self._files), Schemas.read(self._files) or Schemas()
-        ids = {} if position is None else position._whole().topic_ids
+        ids = {} if position is None else position.whole().topic_ids
         lacks = update_catalog(self._files, self._options, ids, SystemClock()) + schemas.lacks(schemas.named)
         for each in lacks:
             if each not in self.lacks:

@@ -35,7 +35,7 @@ def note_position(files: Files, position: Position) -> None:
 
 def resume(spark: Any, files: Files, rows: Any, options: ReadOptions, *, is_rolled_back: bool) -> None:
     """Make the checkpoint continue after the archive's ``rows``. After a rollback only they count."""
-    from odradek.spark_jobs.tables._progress import _by_rows, log_edges
+    from odradek.spark_jobs.tables._progress import by_rows, log_edges
     from odradek.spark_jobs.tables.columns import PREFIX
 
     checkpoint, noted = Checkpoint(files, CHECKPOINT), noted_position(files)
@@ -43,7 +43,7 @@ def resume(spark: Any, files: Files, rows: Any, options: ReadOptions, *, is_roll
     with ClusterMetadata(options) as metadata:
         first, end = log_edges(metadata, options)
         as_in_tables = rows.toDF(*(PREFIX + name for name in rows.columns))
-        position = _by_rows(spark, metadata, options, as_in_tables, floor, first, end)
+        position = by_rows(spark, metadata, options, as_in_tables, floor, first, end)
     if position is None and is_rolled_back:
         position = first
     if position is not None and position != noted:

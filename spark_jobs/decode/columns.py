@@ -117,7 +117,7 @@ def _warn_of_timestamps() -> None:
     logger.warning("a record's timestamp is beyond Spark's range and reads as null; producers must send milliseconds")
 
 
-def _integers(values: npt.NDArray[Any], type_: pa.DataType) -> pa.Array:
+def integer_column(values: npt.NDArray[Any], type_: pa.DataType) -> pa.Array:
     """A column without nulls, of values that fit the type."""
     return pa.Array.from_buffers(type_, len(values), [None, pa.py_buffer(values.astype(f"i{type_.byte_width}"))])
 
@@ -125,7 +125,7 @@ def _integers(values: npt.NDArray[Any], type_: pa.DataType) -> pa.Array:
 def constant(value: object, type_: pa.DataType, count: int) -> pa.Array:
     """A column of one value."""
     if isinstance(value, int) and type_ == pa.int32():
-        return _integers(np.full(count, value, np.int32), type_)
+        return integer_column(np.full(count, value, np.int32), type_)
     if isinstance(value, str) and type_ == pa.string() and len(text := value.encode()) * count < 2**31:
         offsets = np.arange(count + 1, dtype=np.int32) * len(text)
         return pa.Array.from_buffers(type_, count, [None, pa.py_buffer(offsets), pa.py_buffer(text * count)])

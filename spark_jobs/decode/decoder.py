@@ -25,7 +25,7 @@ from odradek.spark_jobs._loops.compiled import new_buffer
 from odradek.spark_jobs._timestamps import with_header
 from odradek.spark_jobs.decode import columns as col
 from odradek.spark_jobs.decode import walk
-from odradek.spark_jobs.decode.columns import _integers
+from odradek.spark_jobs.decode.columns import integer_column
 from odradek.spark_jobs.decode.walk import Int64s
 
 CONTROL = 0x20
@@ -232,7 +232,7 @@ class Decoder:
             elif name == "partition":
                 arrays.append(col.constant(self.partition, pa.int32(), count))
             elif name == "offset":
-                arrays.append(_integers(records[:, walk.OFFSET], pa.int64()))
+                arrays.append(integer_column(records[:, walk.OFFSET], pa.int64()))
             elif name == "timestamp":
                 arrays.append(col.timestamps(records[:, walk.TIMESTAMP]))
             elif name == "timestampType":
@@ -286,7 +286,7 @@ def _timestamp_types(rows: Int64s, records: Int64s) -> pa.Array:
     if append_time.all():
         return col.constant(1, pa.int32(), len(records))
     batch_of = np.searchsorted(rows[:, walk.BASE_OFFSET], records[:, walk.OFFSET], side="right") - 1
-    return _integers(append_time[batch_of], pa.int32())
+    return integer_column(append_time[batch_of], pa.int32())
 
 
 def next_offset_after(records: memoryview) -> int | None:

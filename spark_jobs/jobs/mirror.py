@@ -20,19 +20,19 @@ from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs._driver.batches import await_open_transactions, reported_errors
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import (
-    _SPLITTING,
+    SPLITTING,
     Files,
     Launch,
-    _unsplit,
     kafka_options,
     pairs,
     say,
     security_options,
     spark_options,
     topic_options,
+    unsplit,
 )
 from odradek.spark_jobs._offsets.position import Position
-from odradek.spark_jobs._settings.connection import BOOTSTRAP, _lookup_options, open_cluster
+from odradek.spark_jobs._settings.connection import BOOTSTRAP, lookup_options, open_cluster
 from odradek.spark_jobs._settings.options import EARLIEST, Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.jobs.sizing import open_for_topics
@@ -79,7 +79,7 @@ class Mirror:
                 raise click.ClickException(
                     "the source and the target are the same cluster; use --prefix to name the copies differently"
                 )
-        options = {**_unsplit(self._source), "includeHeaders": "true"}
+        options = {**unsplit(self._source), "includeHeaders": "true"}
         options.setdefault("startingOffsets", "earliest")
         read = ReadOptions.parse(options, streaming=True)
         if not self._checkpoint.rests_at(self.table.position):
@@ -93,7 +93,7 @@ class Mirror:
         """After a crash, or without the right checkpoint: find what is copied, and continue after it."""
         from odradek.spark_jobs.mirror.read_back import enter_copies
 
-        target = ReadOptions.parse({**_lookup_options(self._target), "subscribePattern": ".*"}, streaming=False)
+        target = ReadOptions.parse({**lookup_options(self._target), "subscribePattern": ".*"}, streaming=False)
         if found := enter_copies(self.table, source, target, self._prefix):
             say(f"skipping the records that an earlier run has copied to {plurals.counted(found, 'partition')}")
         elif self.table.position is not None:
@@ -195,7 +195,7 @@ class Mirror:
 
     @staticmethod
     def _options(of: Mapping[str, str], topics: set[str]) -> ReadOptions:
-        return ReadOptions.parse({**_lookup_options(of), "subscribe": ",".join(sorted(topics))}, streaming=False)
+        return ReadOptions.parse({**lookup_options(of), "subscribe": ",".join(sorted(topics))}, streaming=False)
 
 
 def run(mirror: Mirror, every: str | None) -> dict[str, int]:
@@ -256,7 +256,7 @@ def main(
     """
     source = {**chosen, **kafka}
     for name in source:
-        if name.lower() in _SPLITTING:
+        if name.lower() in SPLITTING:
             raise click.UsageError(f"--option {name} is not supported: it would reorder records within a partition")
     target = {BOOTSTRAP: to, **security_options(to_command_config), **pairs(to_options, "--to-option")}
     spark = open_for_topics(launch, "mirror", source, endless=every is not None)

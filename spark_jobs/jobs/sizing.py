@@ -41,7 +41,7 @@ def fit_shuffle(spark: Any, total_bytes: int) -> None:
         spark.conf.set(SETTING, str(shuffle_partitions(total_bytes, spark.sparkContext.defaultParallelism)))
 
 
-def _fit_batches(spark: Any, options: ReadOptions) -> ReadOptions:
+def fit_batches(spark: Any, options: ReadOptions) -> ReadOptions:
     """The options with a limit for a batch on a local master, unless the user has set one."""
     if options.max_offsets_per_trigger or is_connect(spark) or not spark.sparkContext.master.startswith("local"):
         return options

@@ -29,7 +29,7 @@ from odradek.spark_jobs.jobs._registry_options import (
     login_options,
 )
 from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
-from odradek.spark_jobs.jobs.sizing import _fit_batches, open_for_topics
+from odradek.spark_jobs.jobs.sizing import fit_batches, open_for_topics
 from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
 from odradek.spark_jobs.tables._collisions import reported_collisions
 from odradek.spark_jobs.tables.jars import DELTA, ICEBERG, with_jars
@@ -100,7 +100,7 @@ def run(
         ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
     write = BatchWriter(opener, files.uri, checkpoint.name, values, keyed, dead_letters, compact, bool(retention))
     write.consent = Consent(widen_columns, sibling_columns)
-    options = _fit_batches(spark, ReadOptions.parse(with_defaults(source_options), streaming=True))
+    options = fit_batches(spark, ReadOptions.parse(with_defaults(source_options), streaming=True))
     with own_session(spark) as session:
         position = write.resume(session, options, resume_from)
         totals = write_batches(session, write, checkpoint, options, position, every_ms)

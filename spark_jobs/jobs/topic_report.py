@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from odradek.spark_jobs._driver.session import _SPLITTING, Launch, _unsplit, kafka_options, spark_options, topic_options
+from odradek.spark_jobs._driver.session import SPLITTING, Launch, kafka_options, spark_options, topic_options, unsplit
 from odradek.spark_jobs.jobs import summary
 from odradek.spark_jobs.jobs._html import bars, heading, page, paragraph, table
 from odradek.spark_jobs.jobs.output_file import OutputFile
@@ -22,7 +22,7 @@ RECORD_OVERHEAD = 12
 def measure(spark: Any, source_options: dict[str, str], on_disk: dict[tuple[str, int], int]) -> dict[str, Any]:
     """All numbers of the report, in one pass. ``on_disk`` is bytes by partition, for the compression ratio."""
     spark.dataSource.register(SummarySource)
-    frame = spark.read.format(summary.FORMAT).options(**_unsplit(source_options)).load()
+    frame = spark.read.format(summary.FORMAT).options(**unsplit(source_options)).load()
     partitions, sizes, times, keys = [], dict[str, dict[int, int]](), dict[str, Times](), dict[str, dict[str, int]]()
     for row in _by_partition(frame).collect():
         name, numbers = row["topic"], json.loads(row["numbers"])
@@ -138,7 +138,7 @@ def main(chosen: dict[str, str], html_path: str, kafka: dict[str, str], launch: 
     Aborted transactions are not counted, unless --option kafka.isolation.level=read_uncommitted is given.
     """
     source = {**chosen, **kafka}
-    if split := [name for name in kafka if name.lower() in _SPLITTING]:
+    if split := [name for name in kafka if name.lower() in SPLITTING]:
         raise click.UsageError(
             f"--option {split[0]} is not supported: one task must read a whole partition to find late records"
         )

@@ -35,7 +35,7 @@ def enter_copies(table: Table, source: ReadOptions, target: ReadOptions, prefix:
         ids = here.topic_ids({topic for topic, _ in firsts}) if source.track_topic_ids else {}
         ends = Position(latest(here, firsts, tolerate_missing=True), ids)
         reached = table.position or Position(firsts, ids)
-        starts, recreated = firsts | reached.offsets_valid_in(ends), reached._whole().recreated_in(ends)
+        starts, recreated = firsts | reached.offsets_valid_in(ends), reached.whole().recreated_in(ends)
         unread = [Range(*each, starts[each], end) for each, end in ends.offsets.items() if each[0] not in recreated]
         unread = [each for each in unread if each.size]
         edges = _log_edges(there, {(prefix + each.topic, each.partition) for each in unread})

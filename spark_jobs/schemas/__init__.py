@@ -69,7 +69,7 @@ def from_schema_registry(
 
     from odradek.spark_jobs._pyspark.threads import write_from_any_thread
     from odradek.spark_jobs.schemas._originals import ORIGINALS, with_originals
-    from odradek.spark_jobs.schemas.apply import DEAD_LETTER, Decode, _is_decimal, _reader_schema
+    from odradek.spark_jobs.schemas.apply import DEAD_LETTER, Decode, asks_for_decimals, reader_schema
 
     options = _letter_options(mode, dead_letter)
     client: dict[str, Any] = {
@@ -78,7 +78,7 @@ def from_schema_registry(
         "cache_size": cache_size,
     }
     found = open_for_query(registry, user=user, password=password, ca=ca, subject=subject, context=context, **client)
-    reader = _reader_schema(found, subject, version, schema_id)
+    reader = reader_schema(found, subject, version, schema_id)
     target = into or column
     names = _result_names(frame, column, target)
     frame = with_originals.get(frame, frame)
@@ -88,9 +88,9 @@ def from_schema_registry(
         frame = frame.withColumn(ORIGINALS[target], f.col(target))
     if mode == DEAD_LETTER:
         _check_originals(frame, column)
-    part, is_decimal = column if column in ORIGINALS else None, _is_decimal(json_integers)
+    part, is_decimal = column if column in ORIGINALS else None, asks_for_decimals(json_integers)
     work = Decode(found, reader, message, column, target, mode, options, part, has_decimal_integers=is_decimal)
-    result, value = _counted(frame, work, work._result_type(), metrics)
+    result, value = _counted(frame, work, work.result_type(), metrics)
     columns = [value if name == target else _named(name) for name in names]
     visible = result.select(*columns)
     if hidden := [name for name in ORIGINALS.values() if name in frame.columns and name not in names]:
@@ -211,15 +211,15 @@ def _converted(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, str, 
     from pyspark.sql.types import StructType
 
     from odradek.spark_jobs._pyspark.interpreter import use_drivers_python
-    from odradek.spark_jobs.compat import _HAS_ARROW_FUNCTIONS
-    from odradek.spark_jobs.schemas.apply import ERROR, _nullable
+    from odradek.spark_jobs.compat import HAS_ARROW_FUNCTIONS
+    from odradek.spark_jobs.schemas.apply import ERROR, nullable
 
     use_drivers_python()
-    if not _HAS_ARROW_FUNCTIONS:
-        schema = StructType([*(each for each in frame.schema.fields if each.name != work.into), *work._results(kind)])
-        return frame.mapInArrow(work, _nullable(schema)), _named(work.into), ERROR
-    inputs = work._inputs({each.name: each.dataType.typeName() for each in frame.schema.fields})
-    result = frame.select("*", work._function(inputs, kind)(*map(_named, inputs)).alias(_RESULT))
+    if not HAS_ARROW_FUNCTIONS:
+        schema = StructType([*(each for each in frame.schema.fields if each.name != work.into), *work.results(kind)])
+        return frame.mapInArrow(work, nullable(schema)), _named(work.into), ERROR
+    inputs = work.inputs({each.name: each.dataType.typeName() for each in frame.schema.fields})
+    result = frame.select("*", work.spark_function(inputs, kind)(*map(_named, inputs)).alias(_RESULT))
     return result, f"{_RESULT}.{_named(work.into)}", f"{_RESULT}.{ERROR}"
 
 

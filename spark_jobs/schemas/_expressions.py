@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from pyspark.sql import Column
 
-    from odradek.spark_jobs.schemas.apply import _ColumnWork
+    from odradek.spark_jobs.schemas.apply import ColumnWork
 
 
 def decode_column(
@@ -32,16 +32,18 @@ def decode_column(
     and ``context``. These and the other arguments, the types and the errors are those of `from_schema_registry`.
     """
     from odradek.spark_jobs.schemas._outages import open_for_query
-    from odradek.spark_jobs.schemas.apply import Decode, _is_decimal, _reader_schema
+    from odradek.spark_jobs.schemas.apply import Decode, asks_for_decimals, reader_schema
 
     _check("decode_column", "from_schema_registry", data, mode)
     found = open_for_query(registry, subject=subject, **client)
-    reader = _reader_schema(found, subject, version, schema_id)
+    reader = reader_schema(found, subject, version, schema_id)
     if is_key is None:
         is_key = (isinstance(data, str) and data == "key") or (subject or "").endswith("-key")
     part = "key" if is_key else "value"
-    work = Decode(found, reader, message, part, part, mode, None, part, has_decimal_integers=_is_decimal(json_integers))
-    return _expression(work, work._result_type(), {part: data} if headers is None else {part: data, "headers": headers})
+    work = Decode(
+        found, reader, message, part, part, mode, None, part, has_decimal_integers=asks_for_decimals(json_integers)
+    )
+    return _expression(work, work.result_type(), {part: data} if headers is None else {part: data, "headers": headers})
 
 
 def encode_column(
@@ -85,10 +87,10 @@ def encode_column(
 def _check(name: str, for_frames: str, data: object, mode: str) -> None:
     from pyspark.sql import Column
 
-    from odradek.spark_jobs.compat import _HAS_ARROW_FUNCTIONS
+    from odradek.spark_jobs.compat import HAS_ARROW_FUNCTIONS
     from odradek.spark_jobs.schemas.apply import FAIL, NULL
 
-    if not _HAS_ARROW_FUNCTIONS:
+    if not HAS_ARROW_FUNCTIONS:
         raise ValueError(f"{name} needs Spark 4.1 or newer; use {for_frames}")
     if not isinstance(data, Column | str):
         raise TypeError(f"{name} takes a column or its name, not {type(data).__name__}; {for_frames} takes a DataFrame")
@@ -96,11 +98,11 @@ def _check(name: str, for_frames: str, data: object, mode: str) -> None:
         raise ValueError(f"mode is {mode!r}; expected {FAIL} or {NULL}. For dead letters, use {for_frames}")
 
 
-def _expression(work: _ColumnWork, kind: Any, inputs: dict[str, Column | str]) -> Column:
+def _expression(work: ColumnWork, kind: Any, inputs: dict[str, Column | str]) -> Column:
     from odradek.spark_jobs._pyspark.interpreter import use_drivers_python
     from odradek.spark_jobs._pyspark.threads import write_from_any_thread
 
     use_drivers_python()
     write_from_any_thread()
-    result: Column = work._function(list(inputs), kind)(*inputs.values())
+    result: Column = work.spark_function(list(inputs), kind)(*inputs.values())
     return result[work.into].alias(work.into)

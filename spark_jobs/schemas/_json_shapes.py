@@ -15,7 +15,7 @@ import pyarrow as pa
 from odradek.network.json_text import exact_json
 from odradek.schemas._exact import json_integer
 from odradek.schemas.errors import UnsupportedSchemaError
-from odradek.schemas.json_schema import ONLY_LOCAL
+from odradek.schemas.json_references import ONLY_LOCAL_REFERENCES
 from odradek.spark_jobs.schemas._shapes import ARRAY, MAP, RECORD, SCALAR, TIMESTAMP, Branch, Shape
 
 MAX_DEPTH = 64
@@ -62,7 +62,7 @@ _ANY = Limits()
 def referred(root: Any, reference: str) -> Any:
     """The subschema that a ``$ref`` points to. Raises UnsupportedSchemaError."""
     if not reference.startswith("#"):
-        raise UnsupportedSchemaError(f"the schema refers to {reference}: {ONLY_LOCAL}")
+        raise UnsupportedSchemaError(f"the schema refers to {reference}: {ONLY_LOCAL_REFERENCES}")
     if reference[1:2] not in ("", "/"):
         raise UnsupportedSchemaError(f"the schema refers to the anchor {reference}: use a JSON pointer")
     found = root

@@ -28,7 +28,7 @@ from odradek.spark_jobs.schemas._originals import letter_columns
 from odradek.spark_jobs.schemas._shapes import FieldError, arrow_failure
 from odradek.spark_jobs.schemas.avro import AvroDecoder
 from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, RecordError, UnsupportedSchemaError
-from odradek.spark_jobs.schemas.framing import _frames
+from odradek.spark_jobs.schemas.framing import frames_of
 from odradek.spark_jobs.schemas.json_schema import JsonDecoder
 from odradek.spark_jobs.schemas.protobuf import ProtobufDecoder
 from odradek.spark_jobs.worker import task
@@ -43,7 +43,7 @@ _JOINED_BATCHES, _JOINED_BYTES = 4, 8 * 1024 * 1024
 _HEADERS = pa.list_(pa.struct([("key", pa.string()), ("value", pa.binary())]))
 _RAW = (pa.binary(), pa.large_binary(), pa.string(), pa.large_string())
 # The headers that a dead letter has beside its own.
-_WHERE = ("topic", "partition", "offset")
+ORIGIN_COLUMNS = ("topic", "partition", "offset")
 
 
 class DecodingError(Exception):
@@ -69,19 +69,19 @@ def make_decoder(place: str, reader: Schema, message: str | None, has_decimal_in
     return decoder
 
 
-def _reader_schema(registry: Registry, subject: str | None, version: str | int, schema_id: int | None) -> Schema:
+def reader_schema(registry: Registry, subject: str | None, version: str | int, schema_id: int | None) -> Schema:
     if (subject is None) == (schema_id is None):
         raise ValueError("specify the reader schema with either subject (and version) or schema_id")
     return registry.by_id(schema_id) if schema_id is not None else registry.by_subject(str(subject), str(version))
 
 
-def _is_decimal(json_integers: str) -> bool:
+def asks_for_decimals(json_integers: str) -> bool:
     if json_integers not in ("bigint", "decimal"):
         raise ValueError(f"json_integers is {json_integers!r}; expected bigint or decimal")
     return json_integers == "decimal"
 
 
-class _ColumnWork:
+class ColumnWork:
     """Converts a column of each batch, and handles the rows that fail as the mode says."""
 
     into: str
@@ -123,14 +123,14 @@ class _ColumnWork:
         finally:
             self._bury(waiting)
 
-    def _results(self, kind: Any) -> StructType:
+    def results(self, kind: Any) -> StructType:
         return StructType([StructField(self.into, kind), StructField(ERROR, StringType())])
 
-    def _function(self, names: list[str], kind: Any) -> Any:
+    def spark_function(self, names: list[str], kind: Any) -> Any:
         """Return Spark's function from these columns to a struct of the value, which has this type, and the error."""
         from pyspark.sql import functions as f
 
-        return f.arrow_udf(self._of_columns(names), self._results(kind))  # type: ignore[attr-defined]
+        return f.arrow_udf(self._of_columns(names), self.results(kind))  # type: ignore[attr-defined]
 
     def _of_columns(self, names: list[str]) -> Callable[[Iterator[Any]], Iterator[pa.Array]]:
         """Itself as a function for ``arrow_udf``, from these columns to a struct of the value and the error."""
@@ -158,7 +158,7 @@ class _ColumnWork:
 
 
 @dataclass
-class Decode(_ColumnWork):
+class Decode(ColumnWork):
     """Given to ``mapInArrow``; everything that executors need travels in it."""
 
     registry: Registry
@@ -178,13 +178,13 @@ class Decode(_ColumnWork):
         return DecodingError(text)
 
     def _letters(self, batch: pa.RecordBatch, errors: dict[int, str]) -> pa.RecordBatch:
-        return _letters(batch, self.column, errors)
+        return dead_letter_batch(batch, self.column, errors)
 
     def _by_batch(self, batches: Iterator[pa.RecordBatch]) -> Iterator[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]:
         """Each with its values and errors. A few are decoded at once, since each schema has a cost for every run."""
-        decoder, prefix = self._decoder(), "cannot decode the key: " if self.part == "key" else ""
+        decoder, prefix = self.new_decoder(), "cannot decode the key: " if self.part == "key" else ""
         while some := _next_few(batches):
-            framed = [_with_headers(each, self.column, self.part) for each in some]
+            framed = [with_headers(each, self.column, self.part) for each in some]
             columns = [each.cast(pa.large_binary()) for each, _ in framed]
             decoded, errors = self.decode(decoder, pa.concat_arrays(columns) if columns[1:] else columns[0])
             start = 0
@@ -194,27 +194,27 @@ class Decode(_ColumnWork):
                 yield batch, decoded.slice(start, batch.num_rows), reasons
                 start += batch.num_rows
 
-    def _inputs(self, types: Mapping[str, str]) -> list[str]:
+    def inputs(self, types: Mapping[str, str]) -> list[str]:
         """The columns that it reads, of those with these names of Spark types."""
-        wanted = {self.column, *["headers"] * (self.part is not None), *_WHERE * (self.mode != NULL)}
+        wanted = {self.column, *["headers"] * (self.part is not None), *ORIGIN_COLUMNS * (self.mode != NULL)}
         if self.mode == DEAD_LETTER:
             raw = [name for name, kind in types.items() if kind in ("binary", "string")]
             wanted |= {"headers", *filter(None, letter_columns(raw, self.column))}
         return [name for name in types if name in wanted]
 
-    def _result_type(self) -> Any:
-        return _nullable(spark_type(self._decoder().arrow_type))
+    def result_type(self) -> Any:
+        return nullable(spark_type(self.new_decoder().arrow_type))
 
-    def _decoder(self) -> Decoder:
+    def new_decoder(self) -> Decoder:
         return make_decoder(self.registry.place, self.reader, self.message, self.has_decimal_integers)
 
     def decode(self, decoder: Decoder, column: pa.Array) -> tuple[pa.Array, dict[int, str]]:
         """The decoded column, null where there is an error, and the errors by row."""
-        frames = _frames(column)
+        frames = frames_of(column)
         errors, registry = dict(frames.errors), for_one_batch(self.registry, self.reader.id)
         parts: list[tuple[Int64s, pa.Array]] = []
         values: dict[int, Any] = {}
-        is_columnar = hasattr(decoder, "_program") and not allowance.take_records(len(column))
+        is_columnar = hasattr(decoder, "program") and not allowance.take_records(len(column))
         for number, rows in frames.groups.items():
             try:
                 writer = self._writer(registry, number)
@@ -257,7 +257,7 @@ def _next_few(batches: Iterator[pa.RecordBatch]) -> list[pa.RecordBatch]:
     return some
 
 
-def _with_headers(batch: pa.RecordBatch, name: str, part: str | None) -> tuple[pa.Array, dict[int, str]]:
+def with_headers(batch: pa.RecordBatch, name: str, part: str | None) -> tuple[pa.Array, dict[int, str]]:
     """The column with schema headers as prefixes, null where such a header is invalid, and those errors by row."""
     column = batch.column(name)
     if part is None or "headers" not in batch.schema.names or not _is_headers(batch.schema.field("headers").type):
@@ -273,7 +273,7 @@ def _with_headers(batch: pa.RecordBatch, name: str, part: str | None) -> tuple[p
     np.maximum.at(last, owners[named], named)
     prefixes = pc.struct_field(every, "value").cast(pa.large_binary()).take(pa.array(last, mask=last < 0))
     is_wrong = np.zeros(len(found), np.bool_)
-    is_wrong[list(_frames(prefixes).errors)] = True
+    is_wrong[list(frames_of(prefixes).errors)] = True
     is_wrong &= valid_of(found)
     empty = pa.scalar(b"", pa.large_binary())
     joined = pc.binary_join_element_wise(pc.if_else(is_wrong, None, prefixes.fill_null(empty)), found, empty)
@@ -288,7 +288,7 @@ def _is_headers(kind: pa.DataType) -> bool:
 @functools.lru_cache(maxsize=_MAX_PROGRAMS)
 def _program(decoder: Any, writer: Schema) -> Program | None:
     """None for a schema that is read only row by row. Raises UnsupportedSchemaError."""
-    return cast("Program | None", decoder._program(writer))
+    return cast("Program | None", decoder.program(writer))
 
 
 def _in_order(parts: list[tuple[Int64s, pa.Array]], count: int, kind: pa.DataType) -> pa.Array:
@@ -320,13 +320,13 @@ def _to_arrow(decoder: Decoder, values: dict[int, Any], errors: dict[int, str]) 
 
 
 def _place(batch: pa.RecordBatch, row: int) -> str:
-    if not set(_WHERE) <= set(batch.schema.names):
+    if not set(ORIGIN_COLUMNS) <= set(batch.schema.names):
         return ""
-    topic, partition, offset = (batch.column(name)[row].as_py() for name in _WHERE)
+    topic, partition, offset = (batch.column(name)[row].as_py() for name in ORIGIN_COLUMNS)
     return f"{topic}-{partition} offset {offset}: "
 
 
-def _letters(batch: pa.RecordBatch, column: str, errors: dict[int, str]) -> pa.RecordBatch:
+def dead_letter_batch(batch: pa.RecordBatch, column: str, errors: dict[int, str]) -> pa.RecordBatch:
     """The records of these rows as they were, with what is wrong and where they come from as headers."""
     rows = sorted(errors)
     chosen = batch.take(pa.array(rows, pa.int64()))
@@ -336,13 +336,15 @@ def _letters(batch: pa.RecordBatch, column: str, errors: dict[int, str]) -> pa.R
         found: Sequence[Any] = chosen.column(name).to_pylist() if name in names else [None] * len(rows)
         return found
 
-    where = [texts(name) for name in _WHERE]
+    where = [texts(name) for name in ORIGIN_COLUMNS]
     own = texts("headers")
     headers = []
     for at, row in enumerate(rows):
         mine = [(each["key"], each["value"]) for each in own[at] or ()]
         mine.append(("error", errors[row].encode()))
-        mine += [(name, str(v[at]).encode()) for name, v in zip(_WHERE, where, strict=True) if v[at] is not None]
+        mine += [
+            (name, str(v[at]).encode()) for name, v in zip(ORIGIN_COLUMNS, where, strict=True) if v[at] is not None
+        ]
         headers.append([{"key": key, "value": value} for key, value in mine])
     key, value = (
         pa.nulls(len(rows), pa.binary()) if name is None else chosen.column(name)
@@ -351,14 +353,14 @@ def _letters(batch: pa.RecordBatch, column: str, errors: dict[int, str]) -> pa.R
     return pa.RecordBatch.from_arrays([key, value, pa.array(headers, _HEADERS)], ["key", "value", "headers"])
 
 
-def _nullable(schema: Any) -> Any:
+def nullable(schema: Any) -> Any:
     """Every field may be null: Arrow's are, and Spark compares the two."""
     if isinstance(schema, StructType):
-        return StructType([StructField(each.name, _nullable(each.dataType)) for each in schema.fields])
+        return StructType([StructField(each.name, nullable(each.dataType)) for each in schema.fields])
     if isinstance(schema, ArrayType):
-        return ArrayType(_nullable(schema.elementType))
+        return ArrayType(nullable(schema.elementType))
     if isinstance(schema, MapType):
-        return MapType(_nullable(schema.keyType), _nullable(schema.valueType))
+        return MapType(nullable(schema.keyType), nullable(schema.valueType))
     return schema
 
 

@@ -83,7 +83,7 @@ class AvroDecoder:
         """The shape of the values that `read_plain` returns."""
         return avro_shape(self._reader)
 
-    def _program(self, writer: Schema) -> Program | None:
+    def program(self, writer: Schema) -> Program | None:
         root, _, depth_check = remembered(self._writers, writer, self._plan)
         return avro_program(root, self._reader) if depth_check is None else None
 

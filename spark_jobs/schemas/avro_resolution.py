@@ -21,7 +21,7 @@ from odradek.spark_jobs.schemas._shapes import AS_TEXT, FieldError
 from odradek.spark_jobs.schemas.avro_types import NO_DEFAULT, AvroType, Field, single_type
 from odradek.spark_jobs.schemas.avro_values import Convert, ResolutionError, default_value, scalar_converter
 
-_PROMOTIONS = {
+PROMOTIONS = {
     "int": ("long", "float", "double"),
     "long": ("float", "double"),
     "float": ("double",),
@@ -61,7 +61,7 @@ class _Resolver:
         if writer.kind == "union":
             return self._union([self.plan(each, reader, writer.children) for each in writer.children])
         is_union = reader.kind == "union"
-        match = _best_match(writer, reader.children if is_union else (reader,), siblings)
+        match = best_match(writer, reader.children if is_union else (reader,), siblings)
         if match is None:
             wanted = " or ".join(each.name for each in reader.children) if is_union else reader.name
             return Plan(self._unconverted(writer), _failing(f"{writer.name} cannot be read as {wanted}"))
@@ -110,7 +110,7 @@ class _Resolver:
             return Plan(schema, _failing(str(error)))
 
     def _fields(self, writer: AvroType, reader: AvroType) -> Plan:
-        targets = _field_targets(writer, reader)
+        targets = field_targets(writer, reader)
         names = {each.name for each in reader.fields}
         spare = (name for number in itertools.count() if (name := f"unread{number}") not in names)
         fields: list[tuple[str, Any]] = []
@@ -160,7 +160,7 @@ class _Resolver:
         return schema
 
 
-def _best_match(writer: AvroType, candidates: Sequence[AvroType], siblings: Sequence[AvroType]) -> AvroType | None:
+def best_match(writer: AvroType, candidates: Sequence[AvroType], siblings: Sequence[AvroType]) -> AvroType | None:
     """The same type if there is one, then an alias, the same name in another namespace, and last a promotion."""
     size = writer.attributes.get("size")
     same = [each for each in candidates if each.kind == writer.kind and each.attributes.get("size") == size]
@@ -172,7 +172,7 @@ def _best_match(writer: AvroType, candidates: Sequence[AvroType], siblings: Sequ
         (each for each in same if each.name == writer.name),
         (each for each in same if writer.name in _aliases(each)),
         (each for each in free if short in map(_unqualified, (each.name, *_aliases(each)))),
-        (each for each in candidates if each.kind in _PROMOTIONS.get(writer.kind, ())),
+        (each for each in candidates if each.kind in PROMOTIONS.get(writer.kind, ())),
     )
     return next(matches, None)
 
@@ -187,7 +187,7 @@ def _aliases(avro: AvroType) -> list[str]:
     return [each if "." in each else namespace + each for each in avro.attributes.get("aliases", ())]
 
 
-def _field_targets(writer: AvroType, reader: AvroType) -> dict[str, Field]:
+def field_targets(writer: AvroType, reader: AvroType) -> dict[str, Field]:
     """The reader's field for each name of a writer's field: by name, or else by alias."""
     written = {each.name for each in writer.fields}
     targets = {each.name: each for each in reader.fields if each.name in written}

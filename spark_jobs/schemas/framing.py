@@ -41,7 +41,7 @@ class _Frames(NamedTuple):
 
 def take_apart(column: pa.Array) -> Framed:
     """Frames of a binary column, all rows at once."""
-    frames = _frames(column)
+    frames = frames_of(column)
     payloads: list[Any] = [None] * len(column)
     for rows in frames.groups.values():
         for row in rows.tolist():
@@ -49,7 +49,7 @@ def take_apart(column: pa.Array) -> Framed:
     return Framed(frames.groups, frames.errors, payloads)
 
 
-def _frames(column: pa.Array) -> _Frames:
+def frames_of(column: pa.Array) -> _Frames:
     wide = column.cast(pa.large_binary())
     _, edges_buffer, data_buffer = wide.buffers()
     if len(wide) == 0:

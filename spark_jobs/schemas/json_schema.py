@@ -96,7 +96,7 @@ class JsonDecoder:
         """One array of the reader's type."""
         return pa.array(values, self.arrow_type)
 
-    def _program(self, writer: Schema, shape: Shape | None = None) -> Program | None:
+    def program(self, writer: Schema, shape: Shape | None = None) -> Program | None:
         """With a shape, its arrays have that form instead of the reader's. Raises UnsupportedSchemaError."""
         from odradek.spark_jobs.schemas._columnar.json_plan import Target, json_program
 

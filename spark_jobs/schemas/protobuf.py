@@ -33,8 +33,8 @@ from odradek.spark_jobs.schemas.protobuf_decimal import decimal_converter, decim
 _UINT64 = pa.decimal128(20, 0)
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _WRAPPED = "BoolValue BytesValue DoubleValue FloatValue Int32Value Int64Value StringValue UInt32Value UInt64Value"
-_WRAPPERS = {f"google.protobuf.{name}" for name in _WRAPPED.split()}
-_TIMESTAMP = "google.protobuf.Timestamp"
+WRAPPERS = {f"google.protobuf.{name}" for name in _WRAPPED.split()}
+TIMESTAMP = "google.protobuf.Timestamp"
 _FIRST_MESSAGE = b"\2\0"
 """Its path, when that is not abbreviated."""
 _JSON_VALUES = {f"google.protobuf.{name}" for name in ("Struct", "Value", "ListValue")}
@@ -96,13 +96,13 @@ class ProtobufDecoder:
         """The shape of the values that `read_plain` returns."""
         return _message_shape(self._class.DESCRIPTOR)
 
-    def _program(self, writer: Schema) -> Program | None:
+    def program(self, writer: Schema) -> Program | None:
         names, own_class = remembered(self._writers, writer, self._writer)
         if own_class is not None:
             return None
         paths = [path for path, name in names.items() if name == self._name]
         prefixes = [*map(path_bytes, paths), *[_FIRST_MESSAGE] * ((0,) in paths)]
-        return protobuf_program(self._class.DESCRIPTOR, self.arrow_type, prefixes, _converter, _WRAPPERS)
+        return protobuf_program(self._class.DESCRIPTOR, self.arrow_type, prefixes, _converter, WRAPPERS)
 
     def _writer(self, schema: Schema) -> _Writer:
         from google.protobuf import message_factory
@@ -117,12 +117,12 @@ class ProtobufDecoder:
 @functools.lru_cache(maxsize=4096)
 def _expanded_types(message: Any) -> int:
     """Counting a message at every use."""
-    inner = [each.message_type for each in message.fields if each.message_type is not None and not _is_json(each)]
+    inner = [each.message_type for each in message.fields if each.message_type is not None and not is_json(each)]
     return len(message.fields) + sum(map(_expanded_types, inner))
 
 
 @functools.lru_cache(maxsize=4096)
-def _is_json(field: Any) -> bool:
+def is_json(field: Any) -> bool:
     """Whether the messages of a field are JSON text."""
     if field.message_type is None:
         return False
@@ -140,14 +140,14 @@ def _message_shape(message: Any) -> Shape:
 
 
 def _field_shape(field: Any) -> Shape:
-    if _is_map(field):
+    if is_map(field):
         key, value = field.message_type.fields
         return Shape((Branch(MAP, _single_type(key), item=_field_shape(value)),))
     kind = _single_type(field)
     if pa.types.is_struct(kind):
         single = _message_shape(field.message_type)
     else:
-        single = Shape((Branch(JSON_TEXT) if _is_json(field) else Branch(SCALAR, kind),))
+        single = Shape((Branch(JSON_TEXT) if is_json(field) else Branch(SCALAR, kind),))
     return Shape((Branch(ARRAY, item=single),)) if field.is_repeated else single
 
 
@@ -156,14 +156,14 @@ def _message_type(message: Any) -> pa.DataType:
 
 
 def _field_type(field: Any) -> pa.DataType:
-    if _is_map(field):
+    if is_map(field):
         key, value = field.message_type.fields
         return pa.map_(_single_type(key), _single_type(value))
     single = _single_type(field)
     return pa.list_(single) if field.is_repeated else single
 
 
-def _is_map(field: Any) -> bool:
+def is_map(field: Any) -> bool:
     return field.message_type is not None and field.message_type.GetOptions().map_entry
 
 
@@ -181,14 +181,14 @@ def _single_type(field: Any) -> pa.DataType:
     }
     if field.cpp_type in kinds:
         return kinds[field.cpp_type]
-    if _is_json(field):
+    if is_json(field):
         return pa.string()
     if is_decimal(field):
         return decimal_type(field)
     name = field.message_type.full_name
-    if name == _TIMESTAMP:
+    if name == TIMESTAMP:
         return pa.timestamp("us", tz="UTC")
-    if name in _WRAPPERS:
+    if name in WRAPPERS:
         return _single_type(field.message_type.fields[0])
     return _message_type(field.message_type)
 
@@ -209,7 +209,7 @@ def _messages(message: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
 
 def _column(field: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
     name = field.name
-    if _is_map(field):
+    if is_map(field):
         key, value = field.message_type.fields
         one = _converter(key), _converter(value)
         return pa.array(
@@ -234,13 +234,13 @@ def _converter(field: Any) -> Callable[[Any], Any]:
         return lambda value: names.get(value, str(value))
     if field.message_type is None:
         return lambda value: value
-    if _is_json(field):
+    if is_json(field):
         return _as_json
     if is_decimal(field):
         return decimal_converter(field)
-    if field.message_type.full_name == _TIMESTAMP:
+    if field.message_type.full_name == TIMESTAMP:
         return _timestamp
-    if field.message_type.full_name in _WRAPPERS:
+    if field.message_type.full_name in WRAPPERS:
         return lambda value: value.value
     return _message_converter(field.message_type)
 
@@ -277,7 +277,7 @@ def _as_json(message: Any) -> str:
 
 def _plain(field: Any) -> Callable[[Any], Any]:
     """From a message to the value of one of its fields, as pyarrow takes it."""
-    if _is_map(field):
+    if is_map(field):
         key, value = (_converter(each) for each in field.message_type.fields)
         return lambda message: [(key(k), value(v)) for k, v in getattr(message, field.name).items()]
     convert = _converter(field)

@@ -66,7 +66,7 @@ def decode_batch(
     own = [each.name for each in keyed.fields] if keyed and keyed.options else []
     layout = layout_of(table, own, upsert=keyed is not None)
     if layout.has_schema_columns:
-        schema = c.merged(schema, t.StructType([t.StructField(name, t.StringType()) for name in c._SCHEMA_COLUMNS]))
+        schema = c.merged(schema, t.StructType([t.StructField(name, t.StringType()) for name in c.SCHEMA_COLUMNS]))
     decode = functools.partial(_decoded, records, values, table, keep, keyed, own, layout)
     batch = decode(schema)
     if not (siblings := w.new_siblings(layout)) or (consent.to_siblings and not consent.to_rewrite):

@@ -67,7 +67,7 @@ def write_batches(
             except (ApiError, OSError) as error:
                 raise SubscriptionError(str(error)) from None
             if is_due:
-                counts = writer._write(records, at, end)
+                counts = writer.write_between(records, at, end)
                 say_counts(totals["batches"], counts)
                 totals.update({"batches": 1, **counts})
                 at = Position(end.offsets, end.topic_ids, left=end.left)

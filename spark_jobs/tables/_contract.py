@@ -118,6 +118,6 @@ def _wants_schema_columns(rows: Any, run: Contract, asked: bool | None, has_them
         raise click.UsageError("--schema-columns needs --registry, without --debezium")
     if has_them and asked is False:
         raise click.ClickException("the table has the columns of --schema-columns; remove --no-schema-columns")
-    if asked and not has_them and (own := set(c._SCHEMA_COLUMNS) & set(map(str.lower, rows.columns))):
+    if asked and not has_them and (own := set(c.SCHEMA_COLUMNS) & set(map(str.lower, rows.columns))):
         raise click.ClickException(f"the table has a column {min(own)} of its own; remove --schema-columns")
     return has_them or (is_possible and (is_blank if asked is None else asked))

@@ -27,7 +27,7 @@ from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._change_events import CREATE, DELETE, PLACEHOLDER, REJECTED, TRUNCATE, EventReader
 from odradek.spark_jobs.tables._connect_columns import shape
-from odradek.spark_jobs.tables._identities import ID, NEWS, Keep, Keyed, News, Reading, State, _Known
+from odradek.spark_jobs.tables._identities import ID, NEWS, IdentityFacts, Keep, Keyed, News, Reading, State
 from odradek.spark_jobs.tables._layout import Column, Layout, layout_of
 from odradek.spark_jobs.tables._memory import REMEMBER_MS, Memory
 from odradek.spark_jobs.tables._placement import place
@@ -150,10 +150,10 @@ class Debezium(Keyed):
         memory.convert(stored, lambda versions: c.conformed(versions, schema))
         return {**state, **memory.state()}
 
-    def _identify_rows(self, rows: Any, keep: Keep, known: _Known) -> tuple[Any, _Known]:
+    def _identify_rows(self, rows: Any, keep: Keep, known: IdentityFacts) -> tuple[Any, IdentityFacts]:
         raise click.ClickException("the table has rows that were written without --debezium; use a new table")
 
-    def _reading(self, known: _Known) -> Reading:
+    def _reading(self, known: IdentityFacts) -> Reading:
         reader = EventReader(self.rule.registry, self.rule.id_columns, self.placeholder, known.keys.renames)
         as_text, first = functools.lru_cache(maxsize=64)(json.dumps), News()
 

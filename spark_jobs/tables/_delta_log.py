@@ -10,8 +10,8 @@ from typing import Any
 from py4j.protocol import Py4JJavaError
 
 from odradek.spark_jobs._driver.session import Files
-from odradek.spark_jobs.tables._head import _is_marker
-from odradek.spark_jobs.tables.delta import LOG, _commit_file
+from odradek.spark_jobs.tables._head import is_marker
+from odradek.spark_jobs.tables.delta import LOG, commit_file
 
 _INFO, _POINTER = "commitInfo", f"{LOG}/_last_checkpoint"
 
@@ -25,10 +25,10 @@ def latest_commits(files: Files, limit: int) -> list[dict[str, Any]]:
     commits: list[dict[str, Any]] = []
     newest, markers, has_restore = _newest(files), 0, False
     for version in range(newest, max(-1, newest - limit), -1):
-        if (markers > 1 and not has_restore) or not files.exists(_commit_file(version)):
+        if (markers > 1 and not has_restore) or not files.exists(commit_file(version)):
             break
         commits.append(commit := _commit(files, version))
-        markers += _is_marker(commit["userMetadata"])
+        markers += is_marker(commit["userMetadata"])
         has_restore |= commit["operation"] == "RESTORE"
     if not commits:
         raise UnreadLogError
@@ -40,16 +40,16 @@ def _newest(files: Files) -> int:
     known, step = 0, 1
     with contextlib.suppress(Py4JJavaError, ValueError, KeyError, TypeError):  # a writer may be replacing it
         known = int(json.loads(files.read(_POINTER))["version"]) if files.exists(_POINTER) else 0
-    while files.exists(_commit_file(known + step)):
+    while files.exists(commit_file(known + step)):
         known, step = known + step, 2 * step
     return known + bisect.bisect(
-        range(known + 1, known + step), False, key=lambda each: not files.exists(_commit_file(each))
+        range(known + 1, known + step), False, key=lambda each: not files.exists(commit_file(each))
     )
 
 
 def _commit(files: Files, version: int) -> dict[str, Any]:
     try:
-        info = json.loads(files._line_with(_commit_file(version), f'"{_INFO}"') or "{}")[_INFO]
+        info = json.loads(files.line_with(commit_file(version), f'"{_INFO}"') or "{}")[_INFO]
     except (Py4JJavaError, ValueError, KeyError):  # removed meanwhile, or of a writer that leaves it out
         raise UnreadLogError from None
     commit = {

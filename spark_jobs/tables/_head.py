@@ -42,7 +42,7 @@ def _digest(position: Position | None) -> str:
     return "" if position is None else hashlib.sha256(json.dumps(position.to_json()).encode()).hexdigest()[:16]
 
 
-def _is_marker(text: str | None) -> bool:
+def is_marker(text: str | None) -> bool:
     return text is not None and text.startswith(f'{{"{_OFFSETS}"')
 
 
@@ -61,7 +61,7 @@ def delta_head(latest: Callable[[int], Sequence[Any]]) -> Head:
     while True:
         commits = latest(limit)
         line, version = _delta_line(commits), commits[0]["version"]
-        marked = [(each["version"], each["userMetadata"]) for each in line if _is_marker(each["userMetadata"])]
+        marked = [(each["version"], each["userMetadata"]) for each in line if is_marker(each["userMetadata"])]
         if len(marked) > 1 or len(commits) < limit:
             break
         limit *= _PAGE_GROWTH
@@ -99,10 +99,10 @@ def iceberg_head(current: int | None, snapshots: Iterable[Sequence[Any]]) -> Hea
         if line[ancestor] == LOST:
             break
         ancestor = parent
-    if marked := [(number, text) for number, text in line.items() if _is_marker(text)]:
+    if marked := [(number, text) for number, text in line.items() if is_marker(text)]:
         return _head(current, marked, marked[0][0], is_whole=ancestor is None)
     if ancestor in line:
         return Head(current, base=ancestor)
     # A tag may keep an older commit of the job, but only a rollback leaves later ones behind.
     has_fork = any(parent in line for parent, _ in by_id.values())
-    return Head(current, is_rolled_back=has_fork and any(_is_marker(text) for _, text in by_id.values()))
+    return Head(current, is_rolled_back=has_fork and any(is_marker(text) for _, text in by_id.values()))

@@ -28,8 +28,8 @@ from odradek.spark_jobs.tables._layout import Layout
 from odradek.spark_jobs.tables._memory import Memory
 from odradek.spark_jobs.tables._upsert import BY_KEY, Matching, detached, latest, merge_view
 from odradek.spark_jobs.tables.decoding import Group, undecoded
-from odradek.spark_jobs.tables.formats import Table, _overtaken
-from odradek.spark_jobs.tables.sql import _caching, execute
+from odradek.spark_jobs.tables.formats import Table, overtaken_error
+from odradek.spark_jobs.tables.sql import caching, execute
 
 ID, KEY_JSON = f"{c.PREFIX}id", f"{c.PREFIX}key_json"
 OPTIONS, _DEFAULTS = "odradek.identity", "odradek.identity.defaults"
@@ -68,7 +68,7 @@ class Keyed:
 
     def prepare(self, table: Table) -> None:
         """Tie the table to the options, and identify the rows that have no identity. Raises click.ClickException."""
-        with _caching() as keep, table.writing():
+        with caching() as keep, table.writing():
             properties = table.properties()
             stored = properties.get(OPTIONS)
             if stored not in (None, self.options):
@@ -82,8 +82,10 @@ class Keyed:
                 name = next(each.name for each in self.fields if each not in missing)
                 raise click.ClickException(f"the table has a column {name} of its own; use --key-format bytes")
             if stored == self.options and KEYS_PROPERTY not in properties:  # an earlier release has decoded them all
-                self._learn(table, self._identified(_as_records(rows), keep, _Known.of(table), lambda _: True)[1])
-            known = _Known.of(table)
+                self._learn(
+                    table, self._identified(_as_records(rows), keep, IdentityFacts.of(table), lambda _: True)[1]
+                )
+            known = IdentityFacts.of(table)
             known = known._replace(keys=known.keys.renamed(self.renames))
             unidentified, found = rows.where(f.isnull(ID)) if ID in present else rows, None
             if not unidentified.isEmpty():
@@ -116,22 +118,22 @@ class Keyed:
 
     def _checked(self, records: Any, table: Table, keep: Keep) -> Any:
         """The records with `fields` and an error. What they teach about the keys is stored before it is used."""
-        known = _Known.of(table)
+        known = IdentityFacts.of(table)
         found, learnt = self._identified(records, keep, known)
         if learnt != known:
-            if _Known.of(table) not in (known, learnt):
-                raise _overtaken()
+            if IdentityFacts.of(table) not in (known, learnt):
+                raise overtaken_error()
             self._learn(table, learnt)
         return found
 
-    def _learn(self, table: Table, known: _Known) -> None:
+    def _learn(self, table: Table, known: IdentityFacts) -> None:
         wanted = {OPTIONS: self.options, _DEFAULTS: json.dumps(known.defaults), KEYS_PROPERTY: known.keys.text()}
         if not wanted.items() <= table.properties().items():
             table.set_properties(wanted)
 
     def _identified(
-        self, records: Any, keep: Keep, known: _Known, is_registered: Callable[[str], bool] | None = None
-    ) -> tuple[Any, _Known]:
+        self, records: Any, keep: Keep, known: IdentityFacts, is_registered: Callable[[str], bool] | None = None
+    ) -> tuple[Any, IdentityFacts]:
         """With `is_registered`, the records are those of rows, and have whatever shapes the table has accepted."""
         added = [*self.fields, *self._passing, pa.field(ERROR, pa.string()), pa.field(NEWS, pa.string())]
         while True:
@@ -147,7 +149,7 @@ class Keyed:
                 known = known._replace(keys=keys)
                 continue
             defaults = {path: default for *_, unseen in reversed(news) for path, default in unseen.items()}
-            known = _Known({**known.defaults, **defaults}, keys)
+            known = IdentityFacts({**known.defaults, **defaults}, keys)
             if all(default is None for default in defaults.values()):  # as the reader assumed
                 keys = keys.with_shapes(seen, accepts_any=self.is_migrating or is_registered is not None)
                 return found.drop(NEWS), known._replace(keys=keys)
@@ -166,7 +168,7 @@ class Keyed:
             raise click.ClickException(str(error)) from None
         return True
 
-    def _reading(self, known: _Known) -> Reading:
+    def _reading(self, known: IdentityFacts) -> Reading:
         reader, first = KeyReader(self.rule, known.defaults, known.keys.renames), News()
 
         def read(topic: str, key: bytes | None, value: bytes | None, headers: Headers) -> Mapping[str, Any]:
@@ -180,14 +182,14 @@ class Keyed:
         """Prepare for other options. After a crash, a run with either options identifies the rows again."""
         if not self.is_migrating or any(each.startswith("--debezium") for each in (stored, self.options)):
             raise other_identity(stored, self.options)
-        known = _Known({}, KeyContract())
+        known = IdentityFacts({}, KeyContract())
         found, _ = self._identify_rows(table.read(), keep, known)  # changes nothing, but stops if that is impossible
-        execute(table._spark, f"UPDATE {table.name} SET {ID} = NULL, {KEY_JSON} = NULL")
+        execute(table.spark, f"UPDATE {table.name} SET {ID} = NULL, {KEY_JSON} = NULL")
         if not self.options:  # rows with different id columns may have the same key
             _store_identities(table, found, is_by_bytes=True)
         self._learn(table, known)
 
-    def _identify_rows(self, rows: Any, keep: Keep, known: _Known) -> tuple[Any, _Known]:
+    def _identify_rows(self, rows: Any, keep: Keep, known: IdentityFacts) -> tuple[Any, IdentityFacts]:
         """The identities of rows, from their keys alone."""
         found, known = self._identified(_as_records(rows), keep, known, self._is_registered)
         if (failed := found.where(f.isnotnull(ERROR)).select(*_OWN, ERROR).first()) is not None:
@@ -199,14 +201,14 @@ class Keyed:
         return found, known
 
 
-class _Known(NamedTuple):
+class IdentityFacts(NamedTuple):
     """What identities depend on, beside the options."""
 
     defaults: Mapping[str, Any]
     keys: KeyContract
 
     @classmethod
-    def of(cls, table: Table) -> _Known:
+    def of(cls, table: Table) -> IdentityFacts:
         properties = table.properties()
         return cls(json.loads(properties.get(_DEFAULTS, "{}")), KeyContract.parse(properties.get(KEYS_PROPERTY)))
 

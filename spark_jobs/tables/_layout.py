@@ -20,8 +20,8 @@ from pyspark.sql import types as t
 
 from odradek.schemas.registry import PROTOBUF, Schema
 from odradek.spark_jobs.schemas._shapes import ARRAY, MAP, RECORD, SCALAR, TIMESTAMP
-from odradek.spark_jobs.tables.columns import _SCHEMA_COLUMNS, RESERVED, SchemaConflictError, merged, value_columns
 from odradek.spark_jobs.tables.columns import RECORD as _RECORD_COLUMNS
+from odradek.spark_jobs.tables.columns import RESERVED, SCHEMA_COLUMNS, SchemaConflictError, merged, value_columns
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.sql import quoted
 
@@ -167,7 +167,7 @@ def layout_of(table: Table, own: Collection[str] = (), *, upsert: bool = False) 
         *_RECORD_COLUMNS.names,
         *own,
         *periods,
-        *(_SCHEMA_COLUMNS if SCHEMA_COLUMNS_PROPERTY in properties else ()),
+        *(SCHEMA_COLUMNS if SCHEMA_COLUMNS_PROPERTY in properties else ()),
     }
 
     def check_name(name: str) -> None:
@@ -178,7 +178,7 @@ def layout_of(table: Table, own: Collection[str] = (), *, upsert: bool = False) 
 
     rows = table.read() if table.has_hidden_partitioning else table.read().drop(*periods)
     try:
-        return Layout(rows, properties.get(LAYOUT_PROPERTY), properties, table._avoided(properties), check_name)
+        return Layout(rows, properties.get(LAYOUT_PROPERTY), properties, table.avoided(properties), check_name)
     except SchemaConflictError as error:
         raise click.ClickException(str(error)) from None
 

@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from odradek.spark_jobs._driver.session import Files, say
-from odradek.spark_jobs.tables.sql import _unglobbed
+from odradek.spark_jobs.tables.sql import unglobbed
 from odradek.timer.chance import SystemChance, random_uuid
 from odradek.timer.clock import SystemClock
 
@@ -47,7 +47,7 @@ class Memory:
 
     def read(self, like: Any, names: Sequence[str] | None = None) -> Any:
         """The versions, with the columns of another DataFrame."""
-        paths = [_unglobbed(f"{self._files.uri}/{DIRECTORY}/{name}") for name in names or self.sizes]
+        paths = [unglobbed(f"{self._files.uri}/{DIRECTORY}/{name}") for name in names or self.sizes]
         return like.sparkSession.read.schema(like.schema).parquet(*paths) if paths else like.limit(0)
 
     def add(self, versions: Any, needed: Callable[[Any], Any]) -> None:

@@ -22,7 +22,7 @@ from odradek.spark_jobs.tables._stores import ItemsConverter, Path, RecordConver
 from odradek.spark_jobs.tables.columns import SchemaConflictError
 
 # Markers in `Column.holds` and `Column.unit`. No Avro name has parentheses.
-_JSON, _UNION, _NULL, _NO_FIELDS = frozenset({"(json)"}), frozenset({"(union)"}), frozenset({"(null)"}), "(no fields)"
+_JSON, _UNION, NULL, _NO_FIELDS = frozenset({"(json)"}), frozenset({"(union)"}), frozenset({"(null)"}), "(no fields)"
 _UNNAMED = frozenset({"", "boolean", "int", "long", "float", "double", "bytes", "string", "array", "map"})
 _MEMBER = re.compile(r"member\d+")
 _WHOLE = "value"
@@ -61,7 +61,7 @@ class _Site:
         if slots and self.shape.is_json and self._at(slots[0].path).holds == _JSON:
             self._put(slots[0].path, self._at(slots[0].path))
             return routed([(slots[0], Conversion(as_text))])
-        if slots and not self.shape.branches and self._at(slots[0].path).holds == _NULL:
+        if slots and not self.shape.branches and self._at(slots[0].path).holds == NULL:
             self._put(slots[0].path, self._at(slots[0].path))  # no branch marks the column as used
         self._by_name(slots)
         self._by_adoption(slots)
@@ -211,9 +211,9 @@ class _Site:
             return Slot((self._own,))
         is_related = any(_are_related(each, self._at(slot.path)) for each in self.shape.branches for slot in slots)
         if not (is_related or self.is_related or any(self.routes.values()) or len(self.shape.branches) > 1):
-            given = _type_name(_blank(self.shape.branches[0]))
+            given = type_name(_blank(self.shape.branches[0]))
             raise SchemaConflictError(
-                f"column {self._shown((self._own,))} is {_type_name(own)} in the table and {given} in the schema"
+                f"column {self._shown((self._own,))} is {type_name(own)} in the table and {given} in the schema"
             )
         if self.record.kind != RECORD:
             raise _NoRoomError
@@ -237,8 +237,8 @@ class _Site:
         else:
             if found is not None:
                 column, how = found
-                if column.holds in (None, _NULL, frozenset()) or (branch.kind == RECORD and column.holds != _JSON):
-                    column = replace(column, holds=(column.holds or frozenset()) - _NULL | {branch.name})
+                if column.holds in (None, NULL, frozenset()) or (branch.kind == RECORD and column.holds != _JSON):
+                    column = replace(column, holds=(column.holds or frozenset()) - NULL | {branch.name})
                 if self.name is None and len(slot.path) == 1 and (slot.is_member or branch.fields):
                     column = replace(column, of=column.of or "")
                 self._put(slot.path, column)
@@ -300,7 +300,7 @@ class _Site:
 
 def _blank_for(shape: Shape) -> Column:
     if shape.is_untyped or not shape.branches:  # Parquet has no null type
-        return Column(SCALAR, pa.string(), holds=_JSON if shape.is_untyped else _NULL)
+        return Column(SCALAR, pa.string(), holds=_JSON if shape.is_untyped else NULL)
     return _blank(shape.branches[0]) if len(shape.branches) == 1 else Column(RECORD, holds=_UNION)
 
 
@@ -316,7 +316,7 @@ def _blank(branch: Branch) -> Column:
 
 def _are_related(branch: Branch, column: Column) -> bool:
     """Whether a branch that does not fit a column is a widening of it, not a different type."""
-    if branch.kind == JSON_TEXT or (column.holds or frozenset()) & (_JSON | _NULL):
+    if branch.kind == JSON_TEXT or (column.holds or frozenset()) & (_JSON | NULL):
         return True
     if branch.unit == DIGITS:
         return column.kind == SCALAR and column.type is not None and are_related(pa.int64(), column.type)
@@ -331,7 +331,7 @@ def _short(name: str) -> str:
     return name.rpartition(".")[2]
 
 
-def _type_name(column: Column) -> str:
+def type_name(column: Column) -> str:
     if column.kind != SCALAR or column.type is None:
         return {RECORD: "struct", SCALAR: "another type"}.get(column.kind, column.kind)
     return str(spark_type(column.type).simpleString())
@@ -341,7 +341,7 @@ def _suffix(column: Column) -> str:
     holds = column.holds or frozenset()
     if holds >= _JSON:
         return "json"
-    name = _short(min(holds - _UNNAMED, default="")) or column.unit or _type_name(column).partition("(")[0]
+    name = _short(min(holds - _UNNAMED, default="")) or column.unit or type_name(column).partition("(")[0]
     return re.sub(r"\W+", "_", name).strip("_")
 
 

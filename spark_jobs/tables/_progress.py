@@ -23,7 +23,7 @@ from odradek.spark_jobs._reading.tasks import read_range, spark_schema, tasks
 from odradek.spark_jobs._settings.options import Partition, ReadOptions
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables.formats import Table, _sound
+from odradek.spark_jobs.tables.formats import Table, require_sound
 
 if TYPE_CHECKING:
     from odradek.spark_jobs.tables._head import Head
@@ -81,7 +81,7 @@ class Note:
         A run may resume at a position in a deleted topic, and the letters may be of that topic's successor.
         """
         until = NOWHERE if self.letters is None else self.letters.until
-        is_pending = is_ahead(until, position) or (is_resumed and position._whole().recreated_in(until))
+        is_pending = is_ahead(until, position) or (is_resumed and position.whole().recreated_in(until))
         return Note(position, False, self.letters if is_pending else None, self.state)
 
 
@@ -89,13 +89,13 @@ def is_ahead(one: Position | None, other: Position) -> bool:
     """Whether ``one`` is past ``other`` in some partition. Offsets of different topic ids are not compared."""
     if one is None:
         return False
-    other = other._whole()
+    other = other.whole()
     return any(at > other.offsets.get(each, 0) for each, at in one.offsets_valid_in(other).items())
 
 
 def furthest(older: Position, newer: Position) -> Position:
     """The higher offset of each partition. Of a recreated topic, only the newer offsets count."""
-    older, newer = older._whole(), newer._whole()
+    older, newer = older.whole(), newer.whole()
     offsets = older.offsets_valid_in(newer)
     offsets |= {each: max(at, offsets.get(each, 0)) for each, at in newer.offsets.items()}
     return Position(offsets, {**older.topic_ids, **newer.topic_ids})
@@ -116,7 +116,7 @@ def locate(
     ``resume_from`` decides where the rows and the note disagree. Raises click.ClickException.
     """
     text = table.note()  # before the head: a running job writes in the same order
-    noted, head = Note.parse(text), _sound(table.head())
+    noted, head = Note.parse(text), require_sound(table.head())
     is_abandoned = head.is_rolled_back and noted.position is not None
     if not is_abandoned and resume_from != OFFSETS and not is_witnessed(table, head, noted):
         if not upsert and resume_from != ROWS:  # an upsert may be repeated
@@ -129,7 +129,7 @@ def locate(
     if is_abandoned:  # the note and the checkpoint are of another version
         with ClusterMetadata(options) as metadata:
             first, end = log_edges(metadata, options)
-            position = _by_rows(spark, metadata, options, table.read_at(head), None, first, end)
+            position = by_rows(spark, metadata, options, table.read_at(head), None, first, end)
         return head, Note(position or first, letters=Letters(NOWHERE, end), state=_unwitnessed(noted.state))
     note = replace(noted, position=head.position, state=head.state) if head.position else noted
     if head.position is None and resume_from == OFFSETS:
@@ -140,7 +140,7 @@ def locate(
     if is_stale or (note.is_open and head.position is None and not upsert):
         with ClusterMetadata(options) as metadata:
             first, end = log_edges(metadata, options)
-            position = _by_rows(spark, metadata, options, table.read_at(head), note.position or checkpoint, first, end)
+            position = by_rows(spark, metadata, options, table.read_at(head), note.position or checkpoint, first, end)
         note = replace(note, position=position, letters=Letters(NOWHERE, end) if is_stale else note.letters)
     note = replace(note, position=note.position or checkpoint, is_open=False)
     return head, _with_returned_topics(spark, table, head, options, note)
@@ -150,13 +150,13 @@ def _with_returned_topics(spark: Any, table: Table, head: Head, options: ReadOpt
     """Earlier releases dropped the offsets of a topic that left the job. When it returns, its rows show them."""
     if note.position is None:
         return note
-    known = {topic for topic, _ in note.position._whole().offsets}
+    known = {topic for topic, _ in note.position.whole().offsets}
     with ClusterMetadata(options) as metadata:
         new = {topic for topic, _ in metadata.partitions(options, tolerate_missing=True)} - known
         if not new:
             return note
         rows, (first, end) = table.read_at(head).where(f.col(c.TOPIC).isin(sorted(new))), log_edges(metadata, options)
-        position = _by_rows(spark, metadata, options, rows, note.position, first, end)
+        position = by_rows(spark, metadata, options, rows, note.position, first, end)
     return note if position == note.position else replace(note, position=position, letters=Letters(NOWHERE, end))
 
 
@@ -173,7 +173,7 @@ def _unwitnessed(state: Mapping[str, Any]) -> dict[str, Any]:
     return {name: each for name, each in state.items() if name != WITNESS}
 
 
-def _by_rows(
+def by_rows(
     spark: Any,
     metadata: ClusterMetadata,
     options: ReadOptions,
@@ -195,7 +195,7 @@ def _by_rows(
         floor = Position({each: min(at, highest.get(each, at)) for each, at in first.offsets.items()}, end.topic_ids)
     is_subscribed = options.subscription.matches
     others = Position({each: at for each, at in highest.items() if not is_subscribed(each[0])})
-    recreated = floor._whole().recreated_in(end)
+    recreated = floor.whole().recreated_in(end)
     highest = {each: at for each, at in highest.items() if each in end.offsets and each[0] not in recreated}
     found = {each: at for each, at in highest.items() if at <= first.offsets[each]}
     limit = Position({each: min(at, end.offsets[each]) for each, at in highest.items()}, end.topic_ids)
@@ -207,7 +207,7 @@ def _by_rows(
     reached = furthest(floor, Position(found, ids))
     offsets = {each: at for each, at in reached.offsets.items() if each in floor.offsets or each in found}
     ids = {topic: reached.topic_ids[topic] for topic, _ in offsets if topic in reached.topic_ids}
-    return Position(offsets, ids)._leaving(furthest(others, reached), is_subscribed)
+    return Position(offsets, ids).leaving(furthest(others, reached), is_subscribed)
 
 
 def _ends(records: Any) -> dict[Partition, int]:

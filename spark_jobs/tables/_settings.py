@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 import click
 
 from odradek.spark_jobs.tables._partitioning import Part, parse_levels
-from odradek.spark_jobs.tables.formats import _STAGING, Table
+from odradek.spark_jobs.tables.formats import STAGING, Table
 from odradek.spark_jobs.tables.jars import DELTA
 
 _DELTA_RETENTION, _ICEBERG_RETENTION = "delta.deletedFileRetentionDuration", "history.expire.max-snapshot-age-ms"
@@ -35,7 +35,7 @@ class Settings:
     ) -> Settings:
         """Validate the options. Raises click.UsageError."""
         for key in properties:
-            if key.lower() in (*_RESERVED, _STAGING) or key.lower().startswith("odradek."):
+            if key.lower() in (*_RESERVED, STAGING) or key.lower().startswith("odradek."):
                 raise click.UsageError(f"--table-property {key} is reserved")
         kept = {} if retention is None else _retention(kind, retention)
         for key in kept:

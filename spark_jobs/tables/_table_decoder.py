@@ -28,7 +28,7 @@ class _Shaped(Protocol):
 
     def read_plain(self, writer: Schema, payload: bytes) -> Any: ...
 
-    def _program(self, writer: Schema) -> Program | None: ...
+    def program(self, writer: Schema) -> Program | None: ...
 
 
 def grown(layout: Layout, work: Decode) -> Column:
@@ -70,7 +70,7 @@ class DecodeForTable(Decode):
 
     columns: Column | None = None
 
-    def _decoder(self) -> Decoder:
+    def new_decoder(self) -> Decoder:
         assert self.columns is not None
         source = _source(self)
         # The driver has sampled the table, and `columns` has the results.
@@ -79,7 +79,7 @@ class DecodeForTable(Decode):
 
     def arrow_type(self) -> pa.DataType:
         """The type of the decoded column."""
-        return self._decoder().arrow_type
+        return self.new_decoder().arrow_type
 
 
 @dataclass(eq=False)
@@ -100,15 +100,15 @@ class _TableDecoder:
     def to_arrow(self, values: Sequence[Any]) -> pa.Array:
         return pa.array(values, self.arrow_type)
 
-    def _program(self, writer: Schema) -> Program | None:
+    def program(self, writer: Schema) -> Program | None:
         try:
             shape, store = for_arrays(self.source.shape(), self.store, self.arrow_type)
         except (NoProgramError, RecursionError):
             return None
         source = self.source
-        program = source._program(writer, shape) if isinstance(source, JsonDecoder) else source._program(writer)
+        program = source.program(writer, shape) if isinstance(source, JsonDecoder) else source.program(writer)
         return None if program is None else program.then(store)
 
 
 def _source(work: Decode) -> _Shaped:
-    return cast("_Shaped", Decode._decoder(work))
+    return cast("_Shaped", Decode.new_decoder(work))

@@ -24,16 +24,16 @@ from odradek.schemas.framing import frame_head
 from odradek.schemas.registry import PROTOBUF, Registry, RegistryError, Schema, UnknownSchemaError
 from odradek.spark_jobs._reading.tasks import read_range
 from odradek.spark_jobs._settings.options import ReadOptions
-from odradek.spark_jobs.compat import _arrow_type
-from odradek.spark_jobs.schemas.apply import NULL, Decode, _with_headers, spark_type
+from odradek.spark_jobs.compat import arrow_type
+from odradek.spark_jobs.schemas.apply import NULL, Decode, spark_type, with_headers
 from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, UnsupportedSchemaError
-from odradek.spark_jobs.schemas.framing import _frames
+from odradek.spark_jobs.schemas.framing import frames_of
 from odradek.spark_jobs.tables import _widening as w
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._layout import Column, Layout, layout_of
 from odradek.spark_jobs.tables._partitioning import refusal
 from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown, placed
-from odradek.spark_jobs.tables.decoding import _FILE_SCHEMA_ID, JsonValues, RawValues, RegistryValues, _type_name
+from odradek.spark_jobs.tables.decoding import FILE_SCHEMA_ID, JsonValues, RawValues, RegistryValues, type_name
 from odradek.spark_jobs.tables.formats import Table
 
 Decoding = RawValues | JsonValues | RegistryValues
@@ -53,7 +53,7 @@ def read_tail(spark: Any, options: ReadOptions, work: list[Any], values: Decodin
     """Of the source's tasks `work`, for a table with this schema. Raises click.ClickException."""
     layout = layout_of(table)
     if layout.has_schema_columns:
-        schema = c.merged(schema, t.StructType([t.StructField(name, t.StringType()) for name in c._SCHEMA_COLUMNS]))
+        schema = c.merged(schema, t.StructType([t.StructField(name, t.StringType()) for name in c.SCHEMA_COLUMNS]))
     count = min(len(work), 1 + sum(each.range.size for each in work) // _RECORDS_PER_TASK)
     shares = [work[number::count] for number in range(count)]
     run = _Run(spark, table, _Job(options, shares, values, layout.root, layout.has_schema_columns, schema))
@@ -103,9 +103,9 @@ def _in_order(records: Sequence[_Records]) -> list[int]:
 def _work(values: JsonValues | RegistryValues, number: int, layout: Layout | None = None) -> Decode:
     registry: Registry
     if isinstance(values, JsonValues):
-        registry, schema, message = values._registry, values._schema, None
+        registry, schema, message = values.registry, values.schema, None
     else:
-        registry, schema = values.registry, values._schema(number, layout)
+        registry, schema = values.registry, values.schema_of(number, layout)
         message = values.message if schema.kind == PROTOBUF else None
     is_decimal = values.has_decimal_integers
     return Decode(registry, schema, message, "value", "value", NULL, None, has_decimal_integers=is_decimal)
@@ -240,7 +240,7 @@ class _Task:
     """Makes rows of one task's records."""
 
     def __init__(self, job: _Job) -> None:
-        self._job, self._result = job, _arrow_type(job.result())
+        self._job, self._result = job, arrow_type(job.result())
         self._decoders: dict[int, tuple[Decode, Decoder]] = {}
         self.report = _Report()
 
@@ -250,10 +250,10 @@ class _Task:
         if value.null_count:
             yield self.batch(row=_row(records.filter(value.is_null()), {}))
         if isinstance(values, RegistryValues):
-            value = _with_headers(records, "value", "value")[0]
+            value = with_headers(records, "value", "value")[0]
         else:
-            value = pc.binary_join_element_wise(pa.scalar(frame_head(_FILE_SCHEMA_ID)), value, pa.scalar(b""))
-        for number, rows in _frames(value).groups.items():
+            value = pc.binary_join_element_wise(pa.scalar(frame_head(FILE_SCHEMA_ID)), value, pa.scalar(b""))
+        for number, rows in frames_of(value).groups.items():
             if (group := self._group(number)).plan is not None:
                 yield from self._decoded(group, group.plan, records.take(rows), value.take(rows))
 
@@ -277,7 +277,7 @@ class _Task:
         if not isinstance(values, RawValues):
             if number not in self._decoders:
                 for_table = DecodeForTable(**vars(_work(values, number)), columns=plan.columns)
-                self._decoders[number] = for_table, for_table._decoder()
+                self._decoders[number] = for_table, for_table.new_decoder()
             work, decoder = self._decoders[number]
             decoded, errors = work.decode(decoder, framed)
             if errors:
@@ -285,9 +285,9 @@ class _Task:
                 records, decoded = records.take(kept), decoded.take(kept)
             fields = dict(zip((each.name for each in plan.kind), decoded.flatten(), strict=True))
             if self._job.has_schema_columns and isinstance(values, RegistryValues):
-                texts = str(work.reader.id), _type_name(work.reader, work.message)
+                texts = str(work.reader.id), type_name(work.reader, work.message)
                 fields |= {
-                    name: _repeated(text, len(decoded)) for name, text in zip(c._SCHEMA_COLUMNS, texts, strict=True)
+                    name: _repeated(text, len(decoded)) for name, text in zip(c.SCHEMA_COLUMNS, texts, strict=True)
                 }
         if not (size := records.num_rows):
             return

@@ -77,7 +77,7 @@ class _DeltaView(_View, DeltaTable):
     @functools.cached_property
     def _head(self) -> Head:
         """From the log's files, because Delta Lake runs two Spark jobs to list its commits."""
-        if not is_connect(self._spark):  # where every access to a file is a job, and Py4J may be missing
+        if not is_connect(self.spark):  # where every access to a file is a job, and Py4J may be missing
             from odradek.spark_jobs.tables._delta_log import UnreadLogError, latest_commits
 
             with contextlib.suppress(UnreadLogError):

@@ -18,7 +18,7 @@ from odradek.spark_jobs.schemas._shapes import RECORD, SCALAR
 from odradek.spark_jobs.schemas.apply import spark_type
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._layout import Column, Layout
-from odradek.spark_jobs.tables._placement import _NULL, _type_name
+from odradek.spark_jobs.tables._placement import NULL, type_name
 from odradek.spark_jobs.tables._scalars import EXACT_IN_DOUBLE
 from odradek.spark_jobs.tables._stores import Path
 from odradek.spark_jobs.tables.sql import quoted
@@ -54,7 +54,7 @@ class Sibling(NamedTuple):
         old, new = self.own.type, self.column.type
         if old is None or new is None or (self.own.kind, self.column.kind) != (SCALAR, SCALAR):
             return False
-        if self.own.holds == _NULL:
+        if self.own.holds == NULL:
             return True
         if self.own.unit or self.column.unit or old == new:
             return False
@@ -71,13 +71,13 @@ class Overflow(NamedTuple):
 
     def __str__(self) -> str:
         own, name = self.sibling.own, self.sibling.own_name
-        kind = "has had only nulls" if own.holds == _NULL else f"is {_type_name(own)}"
+        kind = "has had only nulls" if own.holds == NULL else f"is {type_name(own)}"
         return "{}-{} offset {}: ".format(*self.first) + f"column {name} {kind}, and cannot hold this record's value"
 
 
 def choices(siblings: Sequence[Sibling], *, can_widen: bool) -> str:
     """The sentence that says how to continue with values that need these siblings."""
-    wider = " and ".join(f"{each.own_name} as {_type_name(each.column)}" for each in siblings)
+    wider = " and ".join(f"{each.own_name} as {type_name(each.column)}" for each in siblings)
     widen = f"--widen-columns to rewrite the table with {wider}, or " if can_widen else ""
     return (
         f"Add {widen}--sibling-columns to store such values in {' and '.join(each.name for each in siblings)}, which "

@@ -27,9 +27,9 @@ RECORD = t.StructType(
     ]
 )
 """The columns that every table starts with."""
-_SCHEMA_COLUMNS = (f"{PREFIX}schema_id", f"{PREFIX}schema_name")
+SCHEMA_COLUMNS = (f"{PREFIX}schema_id", f"{PREFIX}schema_name")
 RESERVED = frozenset(
-    {*RECORD.names, *(PREFIX + name for name in ("id", "key_json", "change", "kept")), *_SCHEMA_COLUMNS}
+    {*RECORD.names, *(PREFIX + name for name in ("id", "key_json", "change", "kept")), *SCHEMA_COLUMNS}
 )
 """Those beyond `RECORD` are the job's only in a table that adds them to its records."""
 

@@ -26,10 +26,10 @@ from odradek.spark_jobs.schemas.apply import ERROR, NULL, Decode, make_decoder, 
 from odradek.spark_jobs.schemas.decoders import MissingPackageError, UnsupportedSchemaError
 from odradek.spark_jobs.tables._layout import Column, Layout
 from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown, placed
-from odradek.spark_jobs.tables.columns import _SCHEMA_COLUMNS, SchemaConflictError, value_columns
+from odradek.spark_jobs.tables.columns import SCHEMA_COLUMNS, SchemaConflictError, value_columns
 
 DECODED = "_decoded"
-_FILE_SCHEMA_ID = 0
+FILE_SCHEMA_ID = 0
 _SCHEMA_ID = "_schema_id"
 _NO_SCHEMA = {
     "value": "the value does not start with a zero byte and a schema id",
@@ -75,18 +75,18 @@ class JsonValues:
 
     def __init__(self, text: str, has_decimal_integers: bool = False) -> None:
         self.has_decimal_integers = has_decimal_integers
-        self._schema = Schema(_FILE_SCHEMA_ID, JSON, text)
-        self._registry = FolderRegistry({_FILE_SCHEMA_ID: self._schema}, {}, "--json-schema")
-        kind = make_decoder(self._registry.place, self._schema, None).arrow_type
+        self.schema = Schema(FILE_SCHEMA_ID, JSON, text)
+        self.registry = FolderRegistry({FILE_SCHEMA_ID: self.schema}, {}, "--json-schema")
+        kind = make_decoder(self.registry.place, self.schema, None).arrow_type
         self._fields = tuple(each.name.lower() for each in kind) if pa.types.is_struct(kind) else ()
 
     def groups(self, records: Any, layout: Layout | None = None) -> Iterator[Group]:
         """One group."""
-        framed = records.withColumn(DECODED, f.concat(f.lit(frame_head(_FILE_SCHEMA_ID)), "value"))
-        work = Decode(self._registry, self._schema, None, DECODED, DECODED, NULL, None)
+        framed = records.withColumn(DECODED, f.concat(f.lit(frame_head(FILE_SCHEMA_ID)), "value"))
+        work = Decode(self.registry, self.schema, None, DECODED, DECODED, NULL, None)
         work.has_decimal_integers = self.has_decimal_integers
         for group in _decoded([_Written(framed, work, "the JSON schema")], layout):
-            error = f.regexp_replace(ERROR, f"^schema {_FILE_SCHEMA_ID}: ", "")
+            error = f.regexp_replace(ERROR, f"^schema {FILE_SCHEMA_ID}: ", "")
             yield group._replace(records=group.records.withColumn(ERROR, error))
 
 
@@ -108,7 +108,7 @@ class RegistryValues:
                 rejected[each] = _NO_SCHEMA[each]
                 continue
             try:
-                schema = lookups._schema(split(bytes.fromhex(each))[0], layout)
+                schema = lookups.schema_of(split(bytes.fromhex(each))[0], layout)
                 message = self.message if schema.kind == PROTOBUF else None
                 make_decoder(self.registry.place, schema, message)
             except MissingPackageError:
@@ -120,15 +120,15 @@ class RegistryValues:
                 work.has_decimal_integers = self.has_decimal_integers
                 own = records.where(name == each).withColumn(DECODED, f.col("value"))
                 if layout is not None and layout.has_schema_columns:
-                    texts = (f.lit(text).cast("string") for text in (str(schema.id), _type_name(schema, message)))
-                    own = own.withColumns(dict(zip(_SCHEMA_COLUMNS, texts, strict=True)))
+                    texts = (f.lit(text).cast("string") for text in (str(schema.id), type_name(schema, message)))
+                    own = own.withColumns(dict(zip(SCHEMA_COLUMNS, texts, strict=True)))
                 written.append(_Written(own, work, f"schema {schema.id}"))
         yield from _decoded(written, layout)
         if rejected:
             reasons = f.create_map(*(f.lit(part) for pair in rejected.items() for part in pair))
             yield undecoded(records.where(name.isin(list(rejected))), reasons[name])
 
-    def _schema(self, number: int, layout: Layout | None) -> Schema:
+    def schema_of(self, number: int, layout: Layout | None) -> Schema:
         try:
             schema = self.registry.by_id(number)
         except UnknownSchemaError:
@@ -140,7 +140,7 @@ class RegistryValues:
         return schema
 
 
-def _type_name(schema: Schema, message: str | None) -> str | None:
+def type_name(schema: Schema, message: str | None) -> str | None:
     """The full name of an Avro type or a Protobuf message, or the title of a JSON Schema."""
     if schema.kind == PROTOBUF:
         return chosen_message(schema, compile_schema(schema), message)
@@ -176,7 +176,7 @@ def _decoded(schemas: list[_Written], layout: Layout | None) -> Iterator[Group]:
     """With a layout, schemas change it in the order of their first decodable records. Without one, not at all."""
     if layout is None:
         for records, work, name in schemas:
-            yield Group(_decode(records, work, work._decoder().arrow_type), name)
+            yield Group(_decode(records, work, work.new_decoder().arrow_type), name)
         return
     for _, group, is_placed in placed(layout, schemas, lambda each: _for_table(each, layout), _first_decodable):
         yield group if is_placed else group._replace(schema=None)

@@ -40,13 +40,13 @@ def require_delta(spark: Any) -> None:
         raise click.ClickException(f"{CURE} --packages {format_jars(DELTA, spark.version)[0]}")
 
 
-def _commit_file(version: int) -> str:
+def commit_file(version: int) -> str:
     return f"{LOG}/{version:020d}.json"
 
 
 def has_commits(files: Files) -> bool:
     """Whether a table exists. A crash during its creation can leave the log's directory without a commit."""
-    if files.exists(_commit_file(0)) or files.exists(f"{LOG}/_last_checkpoint"):
+    if files.exists(commit_file(0)) or files.exists(f"{LOG}/_last_checkpoint"):
         return True  # without listing a long log
     return any(name.endswith(".json") and name[0].isdigit() for name in files.children(LOG))
 

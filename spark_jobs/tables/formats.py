@@ -22,9 +22,9 @@ from odradek.spark_jobs.tables._compaction import MIN_FILES, size_limit
 from odradek.spark_jobs.tables._head import LOST, Head, delta_head, iceberg_head, marker
 from odradek.spark_jobs.tables._partitioning import Part, parse_levels, source_field
 from odradek.spark_jobs.tables._upsert import BY_KEY, Matching, merge
-from odradek.spark_jobs.tables.delta import _commit_file, has_commits, optimize, require_delta
+from odradek.spark_jobs.tables.delta import commit_file, has_commits, optimize, require_delta
 from odradek.spark_jobs.tables.jars import ICEBERG, format_jars
-from odradek.spark_jobs.tables.sql import SUBSTITUTION, _assignments, _configured, _literal, _unglobbed, execute, quoted
+from odradek.spark_jobs.tables.sql import SUBSTITUTION, assignments, configured, execute, quoted, sql_literal, unglobbed
 from odradek.timer.chance import SystemChance, random_uuid
 
 MODE_PROPERTY = "odradek.mode"
@@ -37,7 +37,7 @@ _ICEBERG_CATALOG = "org.apache.iceberg.spark.SparkCatalog"
 _HINT = "metadata/version-hint.text"
 # Delta Lake allows these in a column's name only with column mapping, which not every reader supports.
 _NEEDS_MAPPING = frozenset(" ,;{}()\n\t=")
-_STAGING, _STAGE_PREFIX = "write.wap.enabled", "odradek-after-"
+STAGING, _STAGE_PREFIX = "write.wap.enabled", "odradek-after-"
 _ICEBERG_COLUMNS = ("_file", "_pos", "_deleted", "_spec_id", "_partition", "_row_id", "_last_updated_sequence_number")
 _SPARK_MERGE_COLUMNS = ("__row_operation", "__row_from_source", "__row_from_target", "__row_id")
 _DELTA_MERGE_COLUMNS = ("_source_row_present_", "_target_row_present_", "_row_dropped_", "_row_id_", "_file_name_")
@@ -63,7 +63,7 @@ class Table(ABC):
     _WRITE_SETTINGS: Mapping[str, str] = {}
 
     def __init__(self, spark: Any, name: str) -> None:
-        self._spark = spark
+        self.spark = spark
         self.name = name
 
     @abstractmethod
@@ -114,7 +114,7 @@ class Table(ABC):
         """Whether the format's MERGE accepts a column of this name."""
         return True
 
-    def _avoided(self, properties: Mapping[str, str]) -> frozenset[str]:
+    def avoided(self, properties: Mapping[str, str]) -> frozenset[str]:
         """The names that the format uses for top-level columns of its own, in a table with these properties."""
         return frozenset()
 
@@ -124,12 +124,12 @@ class Table(ABC):
 
     def properties(self) -> dict[str, str]:
         """The table's properties."""
-        rows = execute(self._spark, f"SHOW TBLPROPERTIES {self.name}")
+        rows = execute(self.spark, f"SHOW TBLPROPERTIES {self.name}")
         return {key: bytes.fromhex(value).decode() if _is_encoded(key) else value for key, value in rows}
 
     def set_properties(self, properties: Mapping[str, str]) -> None:
         """Set properties in one commit."""
-        execute(self._spark, f"ALTER TABLE {self.name} SET TBLPROPERTIES {_stored(properties)}")
+        execute(self.spark, f"ALTER TABLE {self.name} SET TBLPROPERTIES {_stored(properties)}")
 
     def create(self, mode: str, parts: Sequence[Part] = (), properties: Mapping[str, str] | None = None) -> None:
         """Create it with the record's columns. Partitioning by other columns is left to `partition`."""
@@ -139,7 +139,7 @@ class Table(ABC):
         columns = [f"{each.name} {c.sql_type(each.dataType)}" for each in c.RECORD]
         columns += [f"{quoted(name)} string" for name in self._derived(ready)]
         clauses = self._clauses(ready, c.RECORD, {**(properties or {}), MODE_PROPERTY: mode, **own})
-        execute(self._spark, f"CREATE TABLE {self.name} ({', '.join(columns)}) {clauses}")
+        execute(self.spark, f"CREATE TABLE {self.name} ({', '.join(columns)}) {clauses}")
 
     @functools.cached_property
     def partitioning(self) -> tuple[Part, ...]:
@@ -170,8 +170,8 @@ class Table(ABC):
     def _replace(self, rows: Any, parts: Sequence[Part], properties: Mapping[str, str]) -> None:
         clauses, view = self._clauses(parts, rows.schema, {**self._restated(), **properties}), "odradek_replacement"
         rows.createOrReplaceTempView(view)
-        execute(self._spark, f"REPLACE TABLE {self.name} {clauses} AS SELECT * FROM {view}")
-        self._spark.catalog.dropTempView(view)
+        execute(self.spark, f"REPLACE TABLE {self.name} {clauses} AS SELECT * FROM {view}")
+        self.spark.catalog.dropTempView(view)
 
     def with_periods(self, rows: Any) -> Any:
         """The rows with values in those of their columns that hold the hour, day or month of a partition."""
@@ -182,13 +182,13 @@ class Table(ABC):
 
     def writing(self) -> AbstractContextManager[None]:
         """A block in which the session writes data files that every reader of the format accepts."""
-        return _configured(self._spark, self._WRITE_SETTINGS)
+        return configured(self.spark, self._WRITE_SETTINGS)
 
     def marked(self, position: Position, state: Mapping[str, Any]) -> AbstractContextManager[None]:
         """A block in which every commit of the session carries these offsets and this state."""
-        return _configured(self._spark, {**self._WRITE_SETTINGS, self._MARKER_SETTING: marker(position, state)})
+        return configured(self.spark, {**self._WRITE_SETTINGS, self._MARKER_SETTING: marker(position, state)})
 
-    def _commit(
+    def commit_marked(
         self, head: Head, position: Position, state: Mapping[str, Any], write: Callable[[], None] | None = None
     ) -> None:
         """Commit what `write` writes, with these offsets, if the table's offsets are still those of `head`.
@@ -198,25 +198,25 @@ class Table(ABC):
         text = marker(position, state, head, str(random_uuid(SystemChance())))
         for step in filter(None, (write, lambda: self.add_rows(self.read().limit(0), head))):
             try:
-                with _configured(self._spark, {**self._WRITE_SETTINGS, self._MARKER_SETTING: text}):
+                with configured(self.spark, {**self._WRITE_SETTINGS, self._MARKER_SETTING: text}):
                     self._write_after(head, step)
             except Exception:  # each format has several exceptions for a conflict
                 if self.head().base == head.base:
                     raise
-            found = _sound(self.head())
+            found = require_sound(self.head())
             if found.base != head.base:  # a MERGE that changes no row need not commit
                 break
         if found.position != position:
-            raise _overtaken()
+            raise overtaken_error()
 
     def _write_after(self, head: Head, write: Callable[[], None]) -> None:
         """Of all writes after one `Head.base`, only the first takes effect. The others fail or do nothing."""
         raise NotImplementedError
 
-    def _check(self, head: Head) -> None:
+    def require_base(self, head: Head) -> None:
         """Raise click.ClickException unless the table's offsets are still those of `head`."""
         if not self._is_at(head.version) and self.head().base != head.base:
-            raise _overtaken()
+            raise overtaken_error()
 
     def _is_at(self, version: int | None) -> bool:
         """True only if that is its current version. Unlike `head`, this does not read the history."""
@@ -225,14 +225,14 @@ class Table(ABC):
     def add_columns(self, added: list[tuple[tuple[str, ...], Any]]) -> None:
         """Add columns and nested fields, given by path and type, in one commit."""
         columns = ", ".join(f"{'.'.join(map(quoted, path))} {c.sql_type(kind)}" for path, kind in added)
-        execute(self._spark, f"ALTER TABLE {self.name} ADD COLUMNS ({columns})")
+        execute(self.spark, f"ALTER TABLE {self.name} ADD COLUMNS ({columns})")
 
     def upsert(self, rows: Any, query: str, matching: Matching = BY_KEY) -> None:
         """Apply the last record of each key in one commit. Applying a micro-batch again changes no row.
 
         Offsets order the records of one partition; timestamps decide if a key occurs in several.
         """
-        merge(self._spark, self.name, rows, query, matching)
+        merge(self.spark, self.name, rows, query, matching)
 
     def _derived(self, parts: Sequence[Part]) -> dict[str, Part]:
         return {} if self.has_hidden_partitioning else {each.derived: each for each in parts if each.derived}
@@ -251,14 +251,14 @@ class Table(ABC):
         return f"USING {self._USING} {partitioned}TBLPROPERTIES {_stored(properties)}"
 
 
-def _overtaken() -> click.ClickException:
+def overtaken_error() -> click.ClickException:
     return click.ClickException(
         "the table's offsets changed while the job ran: another job writes to it, or it was rolled back. "
         "Run one job per table, and start it again to continue from the table's offsets"
     )
 
 
-def _sound(head: Head) -> Head:
+def require_sound(head: Head) -> Head:
     """Raises click.ClickException for a table that lacks records or has some twice."""
     if head.stray is not None:
         raise click.ClickException(
@@ -274,7 +274,7 @@ def _is_encoded(key: str) -> bool:
 
 
 def _stored(properties: Mapping[str, str]) -> str:
-    return _assignments({key: value.encode().hex() if _is_encoded(key) else value for key, value in properties.items()})
+    return assignments({key: value.encode().hex() if _is_encoded(key) else value for key, value in properties.items()})
 
 
 class DeltaTable(Table):
@@ -297,7 +297,7 @@ class DeltaTable(Table):
         return has_commits(self._files)
 
     def read(self) -> Any:
-        return self._spark.read.format("delta").load(self._files.uri)
+        return self.spark.read.format("delta").load(self._files.uri)
 
     def add_columns(self, added: list[tuple[tuple[str, ...], Any]]) -> None:
         inner = [each for path, kind in added for each in c.nested(kind, path[-1])]
@@ -307,7 +307,7 @@ class DeltaTable(Table):
         if any(isinstance(kind, t.TimestampNTZType) for _, kind in inner):
             features.append("'delta.feature.timestampNtz' = 'supported'")
         if features:
-            execute(self._spark, f"ALTER TABLE {self.name} SET TBLPROPERTIES ({', '.join(features)})")
+            execute(self.spark, f"ALTER TABLE {self.name} SET TBLPROPERTIES ({', '.join(features)})")
         super().add_columns(added)
 
     def recover(self) -> None:
@@ -316,7 +316,7 @@ class DeltaTable(Table):
     def can_upsert(self, column: str) -> bool:
         return "`" not in column
 
-    def _avoided(self, properties: Mapping[str, str]) -> frozenset[str]:
+    def avoided(self, properties: Mapping[str, str]) -> frozenset[str]:
         has_feed = properties.get("delta.enableChangeDataFeed", "").lower() == "true"
         return frozenset(
             _CHANGE_FEED_COLUMNS * has_feed + _DELTA_MERGE_COLUMNS * (properties[MODE_PROPERTY] == "upsert")
@@ -328,8 +328,8 @@ class DeltaTable(Table):
 
     def head(self) -> Head:
         def latest(limit: int) -> list[Any]:
-            with _configured(self._spark, {SUBSTITUTION: "false"}):
-                history = self._spark.sql(f"DESCRIBE HISTORY {self.name} LIMIT {limit}")
+            with configured(self.spark, {SUBSTITUTION: "false"}):
+                history = self.spark.sql(f"DESCRIBE HISTORY {self.name} LIMIT {limit}")
             restored = f.try_element_at("operationParameters", f.lit("timestamp")).try_cast("timestamp")
             times = [f.unix_millis("timestamp").alias("millis"), f.unix_millis(restored).alias("restored_millis")]
             return list(history.select("version", "operation", "operationParameters", "userMetadata", *times).collect())
@@ -339,19 +339,19 @@ class DeltaTable(Table):
     def _is_at(self, version: int | None) -> bool:
         assert version is not None
         # In this order, because Delta Lake deletes the oldest commits first.
-        return not self._files.exists(_commit_file(version + 1)) and self._files.exists(_commit_file(version))
+        return not self._files.exists(commit_file(version + 1)) and self._files.exists(commit_file(version))
 
     def read_at(self, head: Head) -> Any:
-        return self._spark.read.format("delta").option("versionAsOf", head.version).load(self._files.uri)
+        return self.spark.read.format("delta").option("versionAsOf", head.version).load(self._files.uri)
 
     def add_rows(self, rows: Any, head: Head) -> None:
         self.append(rows, "table", (head.version or 0) if head.base is None else head.base)
 
     def _write_after(self, head: Head, write: Callable[[], None]) -> None:
         """Delta Lake skips a transaction unless its number exceeds all earlier ones, and fails a concurrent one."""
-        self._check(head)
+        self.require_base(head)
         prefix = "spark.databricks.delta.write"
-        with _configured(self._spark, {f"{prefix}.txnAppId": "odradek-table", f"{prefix}.txnVersion": str(head.base)}):
+        with configured(self.spark, {f"{prefix}.txnAppId": "odradek-table", f"{prefix}.txnVersion": str(head.base)}):
             write()
 
     def note(self) -> str | None:
@@ -374,26 +374,26 @@ class DeltaTable(Table):
 
         every = self.read().inputFiles()
         counts = Counter(map(partition, every))
-        paths = [_unglobbed(each) for each in every if counts[partition(each)] >= MIN_FILES]
-        files = self._spark.read.format("binaryFile").load(paths).select("path", "length").collect() if paths else []
+        paths = [unglobbed(each) for each in every if counts[partition(each)] >= MIN_FILES]
+        files = self.spark.read.format("binaryFile").load(paths).select("path", "length").collect() if paths else []
         sizes = [(partition(path), length) for path, length in files]
-        limit = size_limit(sizes, int(self._spark.conf.get(_SMALL_BYTES, None) or 2**30))
+        limit = size_limit(sizes, int(self.spark.conf.get(_SMALL_BYTES, None) or 2**30))
         if limit is None:
             return 0
-        with self.writing(), _configured(self._spark, {_SMALL_BYTES: str(limit)}):
-            return optimize(self._spark, self._files.uri)
+        with self.writing(), configured(self.spark, {_SMALL_BYTES: str(limit)}):
+            return optimize(self.spark, self._files.uri)
 
     def expire(self) -> None:
         # By default the listing has 10,000 tasks, however small the table is.
-        tasks = self._spark.conf.get("spark.sql.shuffle.partitions")
-        with _configured(self._spark, {"spark.sql.sources.parallelPartitionDiscovery.parallelism": tasks}):
-            execute(self._spark, f"VACUUM {self.name}")
+        tasks = self.spark.conf.get("spark.sql.shuffle.partitions")
+        with configured(self.spark, {"spark.sql.sources.parallelPartitionDiscovery.parallelism": tasks}):
+            execute(self.spark, f"VACUUM {self.name}")
 
     def _note_numbers(self) -> list[int]:
         return sorted(int(name) for name in self._files.children(_NOTES) if name.isdigit())
 
     def _restated(self) -> dict[str, str]:
-        (detail,) = execute(self._spark, f"DESCRIBE DETAIL {self.name}")  # unlike SHOW TBLPROPERTIES, not redacted
+        (detail,) = execute(self.spark, f"DESCRIBE DETAIL {self.name}")  # unlike SHOW TBLPROPERTIES, not redacted
         found = self.properties() | {key: value for key, value in detail["properties"].items() if not _is_encoded(key)}
         return {key: value for key, value in found.items() if key != "delta.columnMapping.maxColumnId"}
 
@@ -437,14 +437,14 @@ class IcebergTable(Table):
         super().__init__(spark, ".".join(map(quoted, parts)))
 
     def exists(self) -> bool:
-        return bool(self._spark.catalog.tableExists(self.name))
+        return bool(self.spark.catalog.tableExists(self.name))
 
     def create(self, mode: str, parts: Sequence[Part] = (), properties: Mapping[str, str] | None = None) -> None:
-        own = {"write.metadata.delete-after-commit.enabled": "true", _STAGING: "true"}
+        own = {"write.metadata.delete-after-commit.enabled": "true", STAGING: "true"}
         super().create(mode, parts, {**own, **(properties or {})})
 
     def properties(self) -> dict[str, str]:
-        self._spark.catalog.refreshTable(self.name)  # a catalog caches its tables, and each session has its own
+        self.spark.catalog.refreshTable(self.name)  # a catalog caches its tables, and each session has its own
         return super().properties()
 
     def head(self) -> Head:
@@ -461,18 +461,18 @@ class IcebergTable(Table):
             "source": "source-snapshot-id",
         }
         summary = [f.try_element_at("summary", f.lit(key)).alias(name) for name, key in keys.items()]
-        return list(self._spark.table(f"{self.name}.snapshots").select("snapshot_id", "parent_id", *summary).collect())
+        return list(self.spark.table(f"{self.name}.snapshots").select("snapshot_id", "parent_id", *summary).collect())
 
     def _write_after(self, head: Head, write: Callable[[], None]) -> None:
         """The snapshot is staged, and then published. Iceberg publishes only one of those that have the same id."""
-        if self.properties().get(_STAGING) != "true":
-            self.set_properties({_STAGING: "true"})
-        with _configured(self._spark, {"spark.wap.id": f"{_STAGE_PREFIX}{head.base}"}):
+        if self.properties().get(STAGING) != "true":
+            self.set_properties({STAGING: "true"})
+        with configured(self.spark, {"spark.wap.id": f"{_STAGE_PREFIX}{head.base}"}):
             write()
         current, snapshots = self.properties()["current-snapshot-id"], self._snapshots()
         if current != "none" and _head_among(int(current), snapshots).base != head.base:
             return
-        text = self._spark.conf.get(self._MARKER_SETTING)
+        text = self.spark.conf.get(self._MARKER_SETTING)
         if (own := next((each["snapshot_id"] for each in snapshots if each["text"] == text), None)) is None:
             raise click.ClickException(
                 "the batch was not written: its snapshot expired before it was published, or this Iceberg runtime is "
@@ -483,11 +483,11 @@ class IcebergTable(Table):
     def read_at(self, head: Head) -> Any:
         if head.version is None:
             return self.read().limit(0)
-        return self._spark.read.option("versionAsOf", head.version).table(self.name)
+        return self.spark.read.option("versionAsOf", head.version).table(self.name)
 
     def add_rows(self, rows: Any, head: Head) -> None:
         # Older runtimes take a snapshot's properties only as options.
-        text = self._spark.conf.get(self._MARKER_SETTING)
+        text = self.spark.conf.get(self._MARKER_SETTING)
         rows.writeTo(self.name).option(f"snapshot-property.{_SUMMARY_KEY}", text).append()
 
     def note(self) -> str | None:
@@ -500,9 +500,9 @@ class IcebergTable(Table):
         self._call("expire_snapshots")
 
     def read(self) -> Any:
-        return self._spark.table(self.name)
+        return self.spark.table(self.name)
 
-    def _avoided(self, properties: Mapping[str, str]) -> frozenset[str]:
+    def avoided(self, properties: Mapping[str, str]) -> frozenset[str]:
         return frozenset(_ICEBERG_COLUMNS + _SPARK_MERGE_COLUMNS * (properties[MODE_PROPERTY] == "upsert"))
 
     def recover(self) -> None:
@@ -511,7 +511,7 @@ class IcebergTable(Table):
         Earlier releases also gave columns the names of Iceberg's own, after which Spark could not read the table.
         """
         for name in sorted(set(self.read().columns).intersection(_ICEBERG_COLUMNS)):
-            execute(self._spark, f"ALTER TABLE {self.name} RENAME COLUMN {name} TO {name}_")
+            execute(self.spark, f"ALTER TABLE {self.name} RENAME COLUMN {name} TO {name}_")
         names = (re.fullmatch(r"v(\d+)(\.gz)?\.metadata\.json", name) for name in self._files.children("metadata"))
         latest = max((int(found[1]) for found in names if found), default=None)
         if latest is not None and not (self._files.exists(_HINT) and self._files.read(_HINT).strip() == str(latest)):
@@ -520,7 +520,7 @@ class IcebergTable(Table):
 
     def append(self, rows: Any, query: str, batch: int) -> None:
         key = f"odradek.batch.{query}"
-        snapshots = self._spark.table(f"{self.name}.snapshots")
+        snapshots = self.spark.table(f"{self.name}.snapshots")
         summary = snapshots.agg(f.count("*"), f.max(f.try_element_at("summary", f.lit(key)).cast("long")))
         count, last = summary.first()
         if last is not None and last >= batch:
@@ -536,9 +536,9 @@ class IcebergTable(Table):
         return int(row["rewritten_data_files_count"] - row["added_data_files_count"])
 
     def _call(self, procedure: str, arguments: str = "") -> Any:
-        self._spark.catalog.refreshTable(self.name)  # batches are written through a catalog of their own
-        call = f"CALL {self._catalog}.system.{procedure}(table => {_literal(self.name)}{arguments})"
-        (row,) = execute(self._spark, call)
+        self.spark.catalog.refreshTable(self.name)  # batches are written through a catalog of their own
+        call = f"CALL {self._catalog}.system.{procedure}(table => {sql_literal(self.name)}{arguments})"
+        (row,) = execute(self.spark, call)
         return row
 
 

@@ -25,18 +25,18 @@ def execute(spark: Any, statement: str) -> list[Any]:
         spark.conf.set(SUBSTITUTION, before)
 
 
-def _literal(text: str) -> str:
+def sql_literal(text: str) -> str:
     """A text as an SQL string."""
     return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'"
 
 
-def _assignments(properties: Mapping[str, str]) -> str:
+def assignments(properties: Mapping[str, str]) -> str:
     """The list after TBLPROPERTIES."""
-    return "(" + ", ".join(f"{_literal(key)} = {_literal(value)}" for key, value in properties.items()) + ")"
+    return "(" + ", ".join(f"{sql_literal(key)} = {sql_literal(value)}" for key, value in properties.items()) + ")"
 
 
 @contextlib.contextmanager
-def _configured(spark: Any, settings: Mapping[str, str]) -> Iterator[None]:
+def configured(spark: Any, settings: Mapping[str, str]) -> Iterator[None]:
     """Change settings of the session for a block."""
     before = {key: spark.conf.get(key, None) for key in settings}
     try:
@@ -52,7 +52,7 @@ def _configured(spark: Any, settings: Mapping[str, str]) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _caching() -> Iterator[Callable[[Any], Any]]:
+def caching() -> Iterator[Callable[[Any], Any]]:
     """Yields a function that caches a DataFrame until the end of the block."""
     with contextlib.ExitStack() as stack:
 
@@ -63,6 +63,6 @@ def _caching() -> Iterator[Callable[[Any], Any]]:
         yield cached
 
 
-def _unglobbed(path: str) -> str:
+def unglobbed(path: str) -> str:
     """A path for Spark's readers, which expand patterns."""
     return re.sub(r"[][{}*?\\]", r"\\\g<0>", path)

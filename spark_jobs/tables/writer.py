@@ -27,8 +27,8 @@ from odradek.spark_jobs.tables._settings import retention_ms
 from odradek.spark_jobs.tables._upsert import BY_KEY
 from odradek.spark_jobs.tables._widening import Consent, with_type
 from odradek.spark_jobs.tables.decoding import Values
-from odradek.spark_jobs.tables.formats import Table, _overtaken, _sound
-from odradek.spark_jobs.tables.sql import _caching
+from odradek.spark_jobs.tables.formats import Table, overtaken_error, require_sound
+from odradek.spark_jobs.tables.sql import caching
 
 COMPACT_EVERY_BATCHES = 100
 _BATCHES = "batches"
@@ -60,7 +60,7 @@ class BatchWriter:
             _save(table, note, is_resumed=True)
         if note.position is not None:
             if note.position != head.position:
-                table._commit(head, note.position, note.state)
+                table.commit_marked(head, note.position, note.state)
             checkpoint.move_to(note.position)
         return note.position
 
@@ -68,13 +68,13 @@ class BatchWriter:
         """Write a micro-batch of the streaming query that has the checkpoint."""
         checkpoint = Checkpoint(Files(frame.sparkSession, self.path), self.checkpoint)
         previous = checkpoint.position(batch_id - 1) if batch_id else None
-        return self._write(frame, previous, checkpoint.position(batch_id))
+        return self.write_between(frame, previous, checkpoint.position(batch_id))
 
-    def _write(self, frame: Any, previous: Position | None, end: Position) -> dict[str, int]:
+    def write_between(self, frame: Any, previous: Position | None, end: Position) -> dict[str, int]:
         """Write the records from ``previous`` to ``end``, unless another run has. Raises click.ClickException."""
         table = self.open_table(frame.sparkSession)
-        head = _sound(table.head())
-        with _caching() as cached:
+        head = require_sound(table.head())
+        with caching() as cached:
             records = cached(frame.select(*RECORD))
             records.count()  # once, before several queries use them; a streaming query also expects it
             if head.position == end:
@@ -85,7 +85,7 @@ class BatchWriter:
             if batch.failed and self.dead_letters is None:
                 raise _rejection(batch)
             if (batch.properties or batch.schema != schema) and _columns(table) != (schema, layout):
-                raise _overtaken()
+                raise overtaken_error()
             if batch.widened:
                 head, note = self._widen(table, head, batch, note)
             # Before the letters, so that a repeated batch meets the same columns and rejects the same records.
@@ -103,10 +103,10 @@ class BatchWriter:
                 rows, matching, state = self.keyed.resolve(table, files, rows, rejected, state)
             # Even a rejected change event can change a stored row.
             if self.keyed is not None and (batch.accepted or not rows.isEmpty()):
-                table._commit(head, end, state, lambda: table.upsert(rows, "batch", matching))
+                table.commit_marked(head, end, state, lambda: table.upsert(rows, "batch", matching))
             else:
                 ordered = rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3])
-                table._commit(head, end, state, lambda: table.add_rows(ordered, head))
+                table.commit_marked(head, end, state, lambda: table.add_rows(ordered, head))
             _save(table, Note(replace(end, query_start=None), False, note.letters, state))
         for warning in batch.warnings:
             say(f"WARNING: {warning}")
@@ -122,7 +122,7 @@ class BatchWriter:
         if self.expire and self.keyed is not None:
             head, retention = table.head(), retention_ms(table.properties())
             if head.position is not None and retention is not None:
-                expire(Files(table._spark, self.path), head.state, retention)
+                expire(Files(table.spark, self.path), head.state, retention)
         return compacted
 
     def _widen(self, table: Table, head: Head, batch: Batch, note: Note) -> tuple[Head, Note]:
@@ -134,7 +134,7 @@ class BatchWriter:
         names = ", ".join(sorted({path[0] for path in batch.widened}))
         say(f"rewriting the table with wider types in {names}")
         if self.keyed is not None:
-            note = replace(note, state=self.keyed.widened(Files(table._spark, self.path), stored, schema, note.state))
+            note = replace(note, state=self.keyed.widened(Files(table.spark, self.path), stored, schema, note.state))
         return _replaced(table, head, note, lambda: table.widen(schema)), note
 
     def _write_letters(self, table: Table, head: Head, batch: Batch, note: Note, end: Position) -> Note:
@@ -144,7 +144,7 @@ class BatchWriter:
         topic = DeadLetterTopic(self.dead_letters, table.name)
         # Letters that another run has written before this moment are in its note, or it has committed.
         note = _with_stored_letters(table, replace(note, letters=Letters(topic.end(), end).including(note.letters)))
-        table._check(head)
+        table.require_base(head)
         table.save_note(note.text())
         topic.write(batch.rejected, batch.largest, note.letters.since if note.letters else NOWHERE)
         return note
@@ -176,7 +176,7 @@ def _note_before(table: Table, head: Head, previous: Position | None, end: Posit
         note = replace(note, position=head.position, state=head.state)
     is_known = head.position is not None or previous is not None
     if is_known and (note.position != previous or head.is_rolled_back or not is_witnessed(table, head, note)):
-        raise _overtaken()
+        raise overtaken_error()
     offsets = (end.query_start or {}) if previous is None else previous.offsets_valid_in(end)
     return replace(note.closed_at(Position(offsets, end.topic_ids, left=previous and previous.left)), is_open=True)
 
@@ -202,11 +202,11 @@ def _replaced(table: Table, head: Head, note: Note, rewrite: Callable[[], None])
     """The head after a commit that replaces the table, at the same offsets."""
     position = head.position or note.position
     assert position is not None
-    table._check(head)
+    table.require_base(head)
     with table.marked(position, note.state):
         rewrite()
     if (head := table.head()).position not in (None, position):
-        raise _overtaken()
+        raise overtaken_error()
     return head
 
 

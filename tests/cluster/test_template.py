@@ -19,7 +19,7 @@ from odradek.dev._template import owner
 from odradek.dev._template.conditions import READ_AT_START, SWITCH
 from odradek.dev._template.owner import TEMPLATE
 from odradek.dev.parent import METHOD
-from odradek.dev.processes import ODRADEK, _Server, free_ports, is_listening
+from odradek.dev.processes import ODRADEK, LoggedServer, free_ports, is_listening
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.process_table import (
@@ -61,7 +61,7 @@ def processes(cluster):
 
 def zookeeper(directory, *options):
     port = free_ports(1)[0]
-    server = _Server(
+    server = LoggedServer(
         "zookeeper", [*ODRADEK, "zookeeper", f"--port={port}", *(options or ["--in-memory"])], directory / "log"
     )
     assert is_forked(server.pid)

@@ -262,7 +262,7 @@ def test_every_column_type_arrives_alike_in_both_kinds_of_function(spark, tmp_pa
     values = f"array(x'0000000001{out.getvalue().hex()}', null, x'0000000001')"
     frame = spark.range(0, 3, 1, 1).selectExpr("id", f"{values}[id] value")
     decoded = from_schema_registry(frame, str(tmp_path), schema_id=1, mode="null")
-    monkeypatch.setattr("odradek.spark_jobs.compat._HAS_ARROW_FUNCTIONS", False)
+    monkeypatch.setattr("odradek.spark_jobs.compat.HAS_ARROW_FUNCTIONS", False)
     mapped = from_schema_registry(frame, str(tmp_path), schema_id=1, mode="null")
     assert decoded.schema["value"] == mapped.schema["value"]
     rows = decoded.collect()

@@ -27,6 +27,6 @@ def append_to_partition(partition, records, origin=AppendOrigin.CLIENT, acks=1):
     """Append one batch, or raise its error. Returns whether the high watermark moved."""
     run = Run(origin, lambda _: acks == -1)
     run.add([(0, records)], partition._led_log())
-    moved = partition._append_run(run)
+    moved = partition.append_run(run)
     run.info(0)
     return moved

@@ -19,7 +19,7 @@ from odradek.log.records.batch import (
 from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import LegacyBatch, down_converted, iter_entries
 from odradek.log.records.record import BatchBuilder, Record
-from odradek.log.records.validation import _scan_replicated
+from odradek.log.records.validation import scan_replicated
 
 
 def build_batch(
@@ -84,7 +84,7 @@ def iter_batches(buffer: Buffer, position: int = 0, end: int | None = None) -> I
 
 def checked_batches(buffer: Buffer) -> list[RecordBatch | LegacyBatch]:
     """The complete batches of any format, after a follower's checks of sizes and checksums."""
-    _scan_replicated(memoryview(buffer))
+    scan_replicated(memoryview(buffer))
     return list(iter_entries(buffer))
 
 

@@ -13,7 +13,7 @@ from typing import Literal
 from odradek.dev._template.owner import TEMPLATE
 from odradek.dev.cluster import small_cluster_settings
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ODRADEK, ManagedProcess, _Server, free_ports, is_listening
+from odradek.dev.processes import ODRADEK, LoggedServer, ManagedProcess, free_ports, is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock
@@ -151,7 +151,7 @@ class Broker:
         name = f"{self.kind} broker {self.broker_id}"
         if is_current and not self.prefix and not self.environment and use_template():
             command = [*ODRADEK, "server", "--config", str(properties)]
-            self.process = _Server(name, command, self.log_file, directory=ROOT)
+            self.process = LoggedServer(name, command, self.log_file, directory=ROOT)
             return
         if self.kind == "kafka":
             command = self.kafka_command(properties)

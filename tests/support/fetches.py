@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from odradek.broker.replication.metrics import _Widths
+from odradek.broker.replication.metrics import ReaderWidths
 from odradek.broker.replication.waiting._reader import Reader, Subscription
 
 
@@ -11,7 +11,7 @@ class _OneFetch(Reader):
         super().__init__(manager)
         self.params, self._then = params, then
         if entries:
-            self.widths = _Widths(Counter(tp.topic for tp, _ in entries))
+            self.widths = ReaderWidths(Counter(tp.topic for tp, _ in entries))
         self._entries = {Subscription(self, rank): entry for rank, entry in enumerate(entries)}
         for each, entry in self._entries.items():
             each.entry, self.marked[each] = entry, None

@@ -229,7 +229,7 @@ class Coordinator:
 
     def end_transaction(self, producer_id: int, commit: bool) -> None:
         """What WriteTxnMarkers does once the producer's markers are in every partition."""
-        self.core._on_markers(producer_id, dict.fromkeys(range(PARTITIONS), lambda _: False), commit, lambda: None)
+        self.core.on_markers(producer_id, dict.fromkeys(range(PARTITIONS), lambda _: False), commit, lambda: None)
         self.scheduler.tick()
 
     def expire(self) -> None:

@@ -132,7 +132,7 @@ def test_a_topic_outlives_its_cluster(zookeeper, tmp_path, new, folder, restore)
 
 
 @pytest.mark.parametrize(
-    ("step", "calls"), [((Copier, "_segment"), 2), ((Target, "start"), 0), ((Target, "_wait"), None)], ids=str
+    ("step", "calls"), [((Copier, "copy_segment"), 2), ((Target, "start"), 0), ((Target, "_wait"), None)], ids=str
 )
 def test_an_interrupted_restore_takes_no_records_and_can_be_run_again(
     new, store, place, restore, monkeypatch, step, calls

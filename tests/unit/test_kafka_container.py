@@ -13,7 +13,7 @@ from odradek import ClusterError, testing
 from odradek.container.layout import Layout
 from odradek.container.plan import Plan
 from odradek.container.settings import apply_variables
-from odradek.container.variables import _join_lines
+from odradek.container.variables import join_lines
 from odradek.testing import KafkaContainer
 from tests.support.paths import ROOT
 
@@ -161,7 +161,7 @@ def test_settings_from_the_environment(cluster, tmp_path):
 )
 def test_a_variable_sets_the_same_key_as_in_the_image(cluster, name, value, expected):
     plan = Plan(Layout.of({}), {}, {name: value})
-    _join_lines(plan)
+    join_lines(plan)
     apply_variables(plan)
     KafkaContainer().with_env(name, value).start()
     assert cluster.call_args.kwargs["config"] == plan.settings == expected

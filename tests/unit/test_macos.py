@@ -74,9 +74,9 @@ def test_a_peer_that_has_gone_is_noticed_without_poll(monkeypatch):
     monkeypatch.setattr(response_writer, "_HUNG_UP", None)
     ours, theirs = socket.socketpair()
     with ours, theirs:
-        assert not response_writer._has_hung_up(ours.fileno())
+        assert not response_writer.has_hung_up(ours.fileno())
         theirs.close()
-        assert response_writer._has_hung_up(ours.fileno())
+        assert response_writer.has_hung_up(ours.fileno())
 
 
 def test_a_topic_in_another_letter_case_is_refused_where_the_file_system_ignores_it(tmp_path):

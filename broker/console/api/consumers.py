@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from odradek.broker.console.api.groups import _Extent, _lacks_a_lag, _total
+from odradek.broker.console.api.groups import Extent, lacks_a_lag, sum_of_lags
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import ask_each
 from odradek.broker.console.api.topics import visible_topic
@@ -66,7 +66,7 @@ def consumers(client: ClusterClient, question: Question) -> Any:
         except (ConnectionFailed, ApiError, UnsupportedVersion) as error:
             silent[broker_id] = str(error)
     # After the commits, so that no end offset is older than a committed one.
-    extent = _Extent(client, {topic.name})
+    extent = Extent(client, {topic.name})
     return {
         "consumers": [_row(each, topic.name, extent) for _, each in sorted(found.items())],
         "partitions": len(extent.partitions),
@@ -119,13 +119,13 @@ def _committed(
     return found
 
 
-def _row(consumer: _Consumer, topic: str, extent: _Extent) -> dict[str, Any]:
+def _row(consumer: _Consumer, topic: str, extent: Extent) -> dict[str, Any]:
     row = {"id": consumer.id, "state": consumer.state, "members": consumer.members}
     progress = consumer.progress
     if progress is not None:
-        row |= {"partial": True} if _lacks_a_lag(progress) else {}
+        row |= {"partial": True} if lacks_a_lag(progress) else {}
         return row | {"share": True, "partitions": len(start_offsets(progress)), "lag": total_lag(progress)}
     committed = {TopicPartition(topic, number): offset for number, offset in consumer.committed.items()}
     lags = extent.lags(committed, {topic}).values()
     row |= {"partial": True} if None in lags else {}
-    return row | {"partitions": len(committed), "lag": _total(lags)}
+    return row | {"partitions": len(committed), "lag": sum_of_lags(lags)}

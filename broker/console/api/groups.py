@@ -57,7 +57,7 @@ def lags(client: ClusterClient, question: Question) -> Any:
             if name in shares:
                 progress = progress_of(client, name)
                 found[name] = [total_lag(progress) if progress else 0, len(progress)]
-                partial += [name] if _lacks_a_lag(progress) else []
+                partial += [name] if lacks_a_lag(progress) else []
             else:
                 committed[name] = committed_offsets(client, name, is_bookkeeping)
                 topics[name] = {tp.topic for tp in committed[name]}
@@ -67,15 +67,15 @@ def lags(client: ClusterClient, question: Question) -> Any:
             raise
         except (CommandError, ConnectionFailed, ApiError):
             continue
-    extent = _Extent(client, set().union(*topics.values()))
+    extent = Extent(client, set().union(*topics.values()))
     for name, read in topics.items():
         behind = extent.lags(committed[name], read).values()
-        found[name] = [_total(behind), len(behind)]
+        found[name] = [sum_of_lags(behind), len(behind)]
         partial += [name] if None in behind else []
     return {"lags": found, "partial": partial}
 
 
-def _lacks_a_lag(progress: GroupProgress) -> bool:
+def lacks_a_lag(progress: GroupProgress) -> bool:
     return any(each.lag is None for each in progress.values())
 
 
@@ -96,7 +96,7 @@ def group(client: ClusterClient, question: Question) -> Any:
         raise Problem(HTTPStatus.NOT_FOUND, "group", "There is no such group.")
     owners = {tp: member.member_id for member in found.members for tp in member.partitions}
     topics = topics_read(found, [*positions, *progress])
-    extent = _Extent(client, topics)
+    extent = Extent(client, topics)
     behind = {} if found.is_share else extent.lags(positions, topics)
     everything = sorted({*committed, *behind, *progress, *owners})
     shown = everything[:_ASSIGNED_AT_MOST]
@@ -150,7 +150,7 @@ def _share_rows(
     return rows
 
 
-class _Extent:
+class Extent:
     """The partitions of some topics, with the first and end offsets of those whose leaders respond."""
 
     def __init__(self, client: ClusterClient, topics: set[str]) -> None:
@@ -171,7 +171,7 @@ class _Extent:
         return found
 
 
-def _total(lags: Collection[int | None]) -> int | None:
+def sum_of_lags(lags: Collection[int | None]) -> int | None:
     """None if no partition's lag is known."""
     known = [each for each in lags if each is not None]
     return sum(known) if known or not lags else None

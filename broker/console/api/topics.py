@@ -73,7 +73,7 @@ def sizes(client: ClusterClient, _question: Question) -> Any:
     return found | {"silent": silent, "damage": damage_lines(damaged(seen, answers))}
 
 
-def _record_counts(client: ClusterClient, _question: Question) -> Any:
+def record_counts(client: ClusterClient, _question: Question) -> Any:
     """The offsets that each topic holds. `partial` names the topics with a partition whose leader did not say."""
     seen = client.metadata()
     names = _all_partitions(seen)

@@ -24,7 +24,7 @@ from odradek.schemas.values import RegistryError, SchemaError, ValueDecoder
 MAX_RESULT_BYTES = 1 << 20
 MAX_RESULT_VALUES = 100_000
 MAX_CATALOG_BYTES = 8 << 20
-_START_MS = 60_000
+START_MS = 60_000
 """How long the process may take to become ready."""
 _LIBRARIES = (
     "fastavro",
@@ -100,7 +100,7 @@ def _load_libraries() -> None:
 
 def _serve(requests: BinaryIO, responses: BinaryIO) -> None:
     settings = Settings(*json.loads(read_request(requests)))
-    set_alarm(_START_MS)
+    set_alarm(START_MS)
     _load_libraries()
     try:
         registry = open_registry(settings.registry, user=settings.user, password=settings.password, ca=settings.ca)

@@ -14,13 +14,13 @@ from typing import Any
 
 from odradek._platform import IS_WINDOWS, left_out
 from odradek.broker.console.records.schema_process import (
-    _START_MS,
     MAX_CATALOG_BYTES,
     MAX_RESULT_BYTES,
     MEMORY_BYTES,
     OUT_OF_MEMORY,
     REQUEST,
     RESPONSE,
+    START_MS,
     Outcome,
     Settings,
 )
@@ -181,7 +181,7 @@ class SchemaWorker:
         if not is_first:
             return self._start(call.deadline_ms)
         began_ms = self._clock.monotonic_ms()
-        connection = self._start(began_ms + _START_MS)
+        connection = self._start(began_ms + START_MS)
         call.deadline_ms += self._clock.monotonic_ms() - began_ms
         return connection
 

@@ -76,7 +76,7 @@ def refresh_epoch(
         logger.info("group %s: epoch increased to %d", group.group_id, group.epoch)
 
 
-def _prepare(assignors: Mapping[str, Assignor], group: ConsumerGroup) -> Job[ConsumerGroup]:
+def prepare_assignment(assignors: Mapping[str, Assignor], group: ConsumerGroup) -> Job[ConsumerGroup]:
     name = group.preferred_assignor(next(iter(assignors)))
     # A name that a coordinator with other settings has accepted may not be known here.
     assignor = assignors.get(name) or next(iter(assignors.values()))

@@ -32,7 +32,7 @@ from odradek.broker.groups.consumer.config import MigrationPolicy
 from odradek.broker.groups.consumer.coordinator import ConsumerGroupCoordinator
 from odradek.broker.groups.consumer.embedded import EmbeddedSubscription, decode_subscription, encode_assignment
 from odradek.broker.groups.consumer.group import ConsumerGroup
-from odradek.broker.groups.consumer.membership import _require_sender
+from odradek.broker.groups.consumer.membership import require_sender
 from odradek.broker.groups.consumer.model import ClassicProtocols, MemberState, Subscription
 from odradek.broker.groups.consumer.update import Update
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
@@ -212,7 +212,7 @@ class ClassicMembers:
     def _require_member(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
         if group.is_dead:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        _require_sender(group, member_id, instance_id)
+        require_sender(group, member_id, instance_id)
 
     def _require(
         self, group: ConsumerGroup, member_id: str, instance_id: str | None, generation_id: int

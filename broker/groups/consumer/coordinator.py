@@ -14,13 +14,13 @@ from functools import partial
 from odradek.broker.groups._assigner import Assigner
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.consumer import assigning, membership
-from odradek.broker.groups.consumer.assigning import MayDescribe, _prepare
+from odradek.broker.groups.consumer.assigning import MayDescribe, prepare_assignment
 from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Partitions
 from odradek.broker.groups.consumer.changes import SetCurrent, SetMember, SetTargetEpoch
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.groups.consumer.describe import ConsumerGroupDescription, describe
 from odradek.broker.groups.consumer.group import ConsumerGroup, Done
-from odradek.broker.groups.consumer.membership import _require_sender
+from odradek.broker.groups.consumer.membership import require_sender
 from odradek.broker.groups.consumer.metadata import TopicsView
 from odradek.broker.groups.consumer.model import (
     STATIC_LEAVE_EPOCH,
@@ -71,7 +71,7 @@ class ConsumerGroupCoordinator:
         self._clock = clock
         self._migration = migration
         self._new_id = new_id
-        prepare = partial(_prepare, config.assignors)
+        prepare = partial(prepare_assignment, config.assignors)
         self.assigner = Assigner(scheduler, clock.monotonic_ms, self.overrides.pace, prepare, Update, self.write)
 
     # --- life ---
@@ -178,7 +178,7 @@ class ConsumerGroupCoordinator:
             if replaced is not None:
                 self.timers.end(group, replaced)
         else:
-            _require_sender(group, member_id, request.instance_id)
+            require_sender(group, member_id, request.instance_id)
             membership.check_epoch(group.current(member_id), request.epoch, request.owned)
         return group.current(member_id)
 
@@ -270,7 +270,7 @@ class ConsumerGroupCoordinator:
 
     def _leave(self, group: ConsumerGroup, request: HeartbeatRequest, callback: HeartbeatCallback) -> None:
         member_id = request.member_id
-        _require_sender(group, member_id, request.instance_id)
+        require_sender(group, member_id, request.instance_id)
         result = _answer(callback, HeartbeatResult(ErrorCode.NONE, member_id, request.epoch))
         if request.epoch == STATIC_LEAVE_EPOCH:
             self._leave_for_a_while(group, member_id, result)

@@ -16,7 +16,7 @@ from odradek.broker.groups.consumer.model import (
 )
 from odradek.broker.groups.consumer.states import ConsumerGroupState
 from odradek.broker.groups.epoch_group import Done as Done
-from odradek.broker.groups.epoch_group import EpochGroup, _put
+from odradek.broker.groups.epoch_group import EpochGroup, put_or_remove
 from odradek.broker.groups.epoch_group import PendingWrite as PendingWrite
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import commit_timestamp
@@ -58,7 +58,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
 
     def put_member(self, member_id: str, subscription: Subscription | None) -> Subscription | None:
         """Set (or with None remove) who a member is; returns what was there."""
-        before = _put(self.members, member_id, subscription)
+        before = put_or_remove(self.members, member_id, subscription)
         if before is not None:
             _uncount(self._subscribers, before.topics)
             _uncount(self._regex_users, [before.regex] if before.regex else ())
@@ -78,7 +78,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
 
     def put_current(self, member_id: str, current: CurrentAssignment | None) -> CurrentAssignment | None:
         """Set what a member has; returns what was there."""
-        before = _put(self.assignments, member_id, current)
+        before = put_or_remove(self.assignments, member_id, current)
         for partition in before.held if before is not None else ():
             if self.owners.get(partition) == member_id:
                 del self.owners[partition]
@@ -88,11 +88,11 @@ class ConsumerGroup(GroupBase, EpochGroup):
 
     def put_target(self, member_id: str, target: Partitions | None) -> Partitions | None:
         """Set what a member should have; returns what was there."""
-        return _put(self.targets, member_id, target)
+        return put_or_remove(self.targets, member_id, target)
 
     def put_regex(self, regex: str, resolved: ResolvedRegex | None) -> ResolvedRegex | None:
         """Set the topics of a regular expression; returns what was there."""
-        return _put(self.regexes, regex, resolved)
+        return put_or_remove(self.regexes, regex, resolved)
 
     def record_keys(self) -> list[bytes]:
         group_id = self.group_id

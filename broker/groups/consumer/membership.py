@@ -50,7 +50,7 @@ def require_member(group: ConsumerGroup, member_id: str) -> None:
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"member {member_id} is not in group {group.group_id}")
 
 
-def _require_sender(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
+def require_sender(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
     """`require_static` for a request that names an instance, else `require_member`."""
     if instance_id is None:
         require_member(group, member_id)

@@ -27,7 +27,7 @@ Offsets = Mapping[TopicPartition, OffsetAndMetadata]
 Results = dict[TopicPartition, ErrorCode]
 Commit = tuple[Committer, Offsets, Callable[[Results], None]]
 """One OffsetCommit request: who commits what, and the callback for the results."""
-_IsLater = Callable[[int], bool]
+IsLater = Callable[[int], bool]
 """Whether a pending commit follows a marker in the log. It takes the batch's offset, or -1 while that is unknown."""
 
 _METADATA = itemgetter(OffsetAndMetadata._fields.index("metadata"))
@@ -187,7 +187,7 @@ class OffsetCommits:
 
     # --- the end of a transaction ---
 
-    def on_marker(self, producer_id: int, partitions: set[int], commit: bool, is_later: _IsLater) -> None:
+    def on_marker(self, producer_id: int, partitions: set[int], commit: bool, is_later: IsLater) -> None:
         """Markers of the producer were written to these partitions: its offsets there take effect or are dropped.
 
         `is_later` says whether the batch at an offset came after the marker.

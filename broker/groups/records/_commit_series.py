@@ -9,7 +9,7 @@ from itertools import repeat
 from struct import Struct
 from typing import Any, Final
 
-from odradek.broker.coordinator.coordinator_log import _plain_batch
+from odradek.broker.coordinator.coordinator_log import plain_batch
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records.offset_batches import offsets_batch
 from odradek.log.records.batch import HEADER_SIZE
@@ -78,7 +78,7 @@ class CommitSeries:
         _, pack, constants = self._template
         parts, count = constants.copy(), len(commit.numbers)
         parts[1::4], parts[3::4] = commit.numbers, [commit.now_ms] * count
-        return _plain_batch(pack(*parts), count, now_ms, 0, codec)
+        return plain_batch(pack(*parts), count, now_ms, 0, codec)
 
     def _cut_template(self, group_id: str, version: int) -> tuple[int, Callable[..., bytes], list[Any]]:
         """The offsets and times are where the records of two commits differ."""

@@ -7,7 +7,7 @@ from functools import lru_cache
 from struct import Struct
 from typing import Final, NamedTuple
 
-from odradek.broker.coordinator.coordinator_log import _plain_batch
+from odradek.broker.coordinator.coordinator_log import plain_batch
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records import keys
 from odradek.broker.groups.records.values import offset_value
@@ -43,7 +43,7 @@ def offsets_batch(
             end = first[end_at:] + b"\0"  # no headers
         parts.append(pack(start, delta, key, index, middle, value.offset, value.leader_epoch, end))
     # The sequence 0 is what Kafka's coordinator writes in batches of offsets.
-    return _plain_batch(b"".join(parts), len(offsets), now_ms, 0, codec)
+    return plain_batch(b"".join(parts), len(offsets), now_ms, 0, codec)
 
 
 _Pack = Callable[[bytes, bytes, bytes, int, bytes, int, int, bytes], bytes]

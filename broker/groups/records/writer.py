@@ -60,7 +60,7 @@ class GroupWriter:
 
         def done(error: ErrorCode, _: int) -> None:
             if error is not ErrorCode.NONE:
-                logger.log(_level_of(error), "the record of group %s was not stored: %s", group.group_id, error.name)
+                logger.log(level_of(error), "the record of group %s was not stored: %s", group.group_id, error.name)
             on_done(told(Caller.CLASSIC_GROUP, error))
 
         self._append(group.group_id, [self.group_entry(group, assignment)], done)
@@ -79,7 +79,7 @@ class GroupWriter:
 
         def done(error: ErrorCode, _: int) -> None:
             if error is not ErrorCode.NONE:
-                logger.log(_level_of(error), "tombstones of group %s were not stored: %s", group_id, error.name)
+                logger.log(level_of(error), "tombstones of group %s were not stored: %s", group_id, error.name)
 
         limit = self._log.max_batch_bytes(partition_for(group_id, self.partitions)) - _BATCH_OVERHEAD
         for batch in in_batches(gone, lambda key: len(key) + _RECORD_OVERHEAD, limit):
@@ -174,6 +174,6 @@ class GroupWriter:
             append(batch, acks, self._config.commit_timeout_ms, on_done)
 
 
-def _level_of(error: ErrorCode) -> int:
+def level_of(error: ErrorCode) -> int:
     """A write that meets a change of coordinator is repeated by the next one, or by its client."""
     return logging.INFO if error in (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NOT_COORDINATOR) else logging.WARNING

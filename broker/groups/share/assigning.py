@@ -32,10 +32,10 @@ def refresh_epoch(update: ShareUpdate, cluster: ClusterTopics, *, is_subscriptio
 def assign(update: ShareUpdate, cluster: ClusterTopics, now_ms: int) -> None:
     """Make the target assignment of the group's epoch if there is none yet."""
     if update.group.epoch > update.group.target_epoch:
-        _prepare(update.group, cluster, now_ms).run(update)
+        prepare_assignment(update.group, cluster, now_ms).run(update)
 
 
-def _prepare(group: ShareGroup, cluster: ClusterTopics, now_ms: int) -> Job[ShareGroup]:
+def prepare_assignment(group: ShareGroup, cluster: ClusterTopics, now_ms: int) -> Job[ShareGroup]:
     topics = _assignable(group, cluster)
     ids = {topic.name: topic_id for topic_id, topic in topics.items()}
     subscriptions = {member.topics for member in group.members.values()}

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from odradek.broker.groups.consumer.assignors.spec import Partitions
 from odradek.broker.groups.consumer.model import CurrentAssignment, by_topic, from_topics
-from odradek.broker.groups.epoch_group import _put
+from odradek.broker.groups.epoch_group import put_or_remove
 from odradek.broker.groups.records import keys
 from odradek.broker.groups.records.writer import Entry
 from odradek.broker.groups.share.group import ShareGroup, ShareMember
@@ -78,7 +78,7 @@ class SetMember:
     member: ShareMember | None
 
     def apply(self, group: ShareGroup) -> Change:
-        return SetMember(self.member_id, _put(group.members, self.member_id, self.member))
+        return SetMember(self.member_id, put_or_remove(group.members, self.member_id, self.member))
 
     def record(self, group_id: str) -> Entry:
         key, member = keys.share(keys.SHARE_MEMBER, group_id, self.member_id), self.member
@@ -101,7 +101,7 @@ class SetTarget:
     target: Partitions | None
 
     def apply(self, group: ShareGroup) -> Change:
-        return SetTarget(self.member_id, _put(group.targets, self.member_id, self.target))
+        return SetTarget(self.member_id, put_or_remove(group.targets, self.member_id, self.target))
 
     def record(self, group_id: str) -> Entry:
         key = keys.share(keys.SHARE_TARGET, group_id, self.member_id)
@@ -124,7 +124,7 @@ class SetCurrent:
     current: CurrentAssignment | None
 
     def apply(self, group: ShareGroup) -> Change:
-        return SetCurrent(self.member_id, _put(group.assignments, self.member_id, self.current))
+        return SetCurrent(self.member_id, put_or_remove(group.assignments, self.member_id, self.current))
 
     def record(self, group_id: str) -> Entry:
         key, current = keys.share(keys.SHARE_CURRENT, group_id, self.member_id), self.current

@@ -18,7 +18,7 @@ from odradek.broker.groups.meters import GroupMeters
 from odradek.broker.groups.records.writer import GroupWriter
 from odradek.broker.groups.share import assigning, assignor
 from odradek.broker.groups.share.admin import ShareGroupAdmin
-from odradek.broker.groups.share.assigning import _prepare
+from odradek.broker.groups.share.assigning import prepare_assignment
 from odradek.broker.groups.share.changes import SetCurrent, SetMember, SetTarget, ShareUpdate
 from odradek.broker.groups.share.directory import ShareDirectory
 from odradek.broker.groups.share.group import ShareGroup, ShareGroupState, ShareMember
@@ -63,7 +63,7 @@ class ShareGroupCoordinator:
             scheduler,
             clock.monotonic_ms,
             lambda group_id: services.settings_of(group_id).pace,
-            lambda group: _prepare(group, topics(), clock.wall_ms()),
+            lambda group: prepare_assignment(group, topics(), clock.wall_ms()),
             ShareUpdate,
             self._write,
         )

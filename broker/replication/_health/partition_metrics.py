@@ -29,7 +29,7 @@ def _values(partition: Partition) -> tuple[float, ...]:
     if not partition.replica.is_leader:
         return 0, 0, 0, 0, 0, lag
     in_sync, replicas = len(partition.isr_state.isr), partition.replication_factor
-    spare = 1 if log is None else partition._spare(log, partition.isr_state.isr)
+    spare = 1 if log is None else partition.spare_replicas(log, partition.isr_state.isr)
     return replicas > in_sync, in_sync, replicas, spare < 0, spare == 0, lag
 
 
@@ -81,7 +81,7 @@ def counts(partitions: Partitions) -> tuple[float, ...]:
         under_replicated += slot.is_under_replicated
         reassigning += slot.is_reassigning
         if log is not None:
-            spare = slot._spare(log, slot.isr_state.isr)
+            spare = slot.spare_replicas(log, slot.isr_state.isr)
             under_min += spare < 0
             at_min += spare == 0
             late += log.has_late_transaction()

@@ -100,7 +100,7 @@ def maybe_shrink_isr(partition: Partition) -> None:
     _submit(partition, pending)
 
 
-def _release_eligible(partition: Partition) -> None:
+def release_eligible(partition: Partition) -> None:
     """With enough replicas in sync, propose the same ISR: the controller then drops the eligible leader replicas.
 
     That happens after `min.insync.replicas` was lowered, or under a new controller that did not know it yet.
@@ -115,7 +115,7 @@ def _release_eligible(partition: Partition) -> None:
         _submit(partition, pending)
 
 
-def _check_front(partition: Partition) -> None:
+def check_front(partition: Partition) -> None:
     """A leader whose log start is not recorded yields to an ISR member that has earlier records."""
     log = partition.leader_log()
     if log is None or log.deleted_below == log.log_start_offset:
@@ -206,8 +206,8 @@ def _on_answer(partition: Partition, pending: IsrState, answer: LeaderAndIsr | E
         # A member that was dropped or refused is waited for no longer, and the others may have everything already.
         partition.recheck_high_watermark()
     if effect is IsrEffect.COMMIT and partition.isr_state.isr != pending.isr:
-        _release_eligible(partition)
-        _check_front(partition)
+        release_eligible(partition)
+        check_front(partition)
 
 
 # -- what an answer leads to beyond the state, under the partition's lock ----------------------------------------------
@@ -220,7 +220,7 @@ def _ignore(partition: Partition, _: IsrState, answer: LeaderAndIsr | ErrorCode)
 def _commit(partition: Partition, pending: IsrState, answer: LeaderAndIsr | ErrorCode) -> None:
     assert isinstance(answer, LeaderAndIsr)
     partition.partition_epoch = answer.partition_epoch
-    partition.replica.take(events.IsrCommitted(answer._has_eligible))
+    partition.replica.take(events.IsrCommitted(answer.has_eligible))
     meters = partition.environment.isr_meters
     if len(answer.isr) != len(pending.isr):
         (meters.expands if isinstance(pending, PendingExpandIsr) else meters.shrinks).mark()

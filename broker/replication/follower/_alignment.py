@@ -36,7 +36,7 @@ logger = logging.getLogger("broker.replication.follower.fetcher")
 T = TypeVar("T")
 
 LATEST, EARLIEST = -1, -2
-_COMPARING = ReplicaState._COMPARING
+_COMPARING = ReplicaState.COMPARING
 
 
 Diverged = tuple[TopicPartition, PartitionFetchState, EpochEndOffset, int]
@@ -86,7 +86,7 @@ class Alignment:
         if compared:
             self._copies.begin_round()
             if ready := {tp: epoch for tp, epoch in compared.items() if self._admit_copy(tp, epoch)}:
-                self._ask("listing offsets", partial(self._leader._offsets, ready, EARLIEST), ready, self._restore)
+                self._ask("listing offsets", partial(self._leader.list_offsets, ready, EARLIEST), ready, self._restore)
         if asked:
             request = partial(self._leader.epoch_end_offsets, asked)
             epochs = {tp: current for tp, (current, _) in asked.items()}

@@ -22,7 +22,7 @@ class ReplicaState(Enum):
     TRUNCATING = "truncating"
     FETCHING = "fetching"
     REBUILDING = "waiting for the remote store"
-    _COMPARING = "asking the leader about records that may be missing"
+    COMPARING = "asking the leader about records that may be missing"
 
 
 _TRUNCATING, _FETCHING = ReplicaState.TRUNCATING, ReplicaState.FETCHING

@@ -58,7 +58,7 @@ SHUTDOWN_MS = 30_000
 _STORING_MS = 20
 """How long a fetch may wait while a log start offset is being stored."""
 _UNLISTED_MS = 100
-_COMPARING = ReplicaState._COMPARING
+_COMPARING = ReplicaState.COMPARING
 
 
 class FailedPartitions:
@@ -96,8 +96,8 @@ class FollowerSide:
     on_set_aside: Callable[[int], None] = lambda offsets: None
     ask: Callable[[Partition, int], LogSummary | None] = lambda partition, broker: None
     read: ReadBatch = lambda partition, broker, offset: None
-    _read_all: ReadBatches | None = None
-    _is_listed: Callable[[int], bool] | None = None
+    read_all: ReadBatches | None = None
+    is_listed: Callable[[int], bool] | None = None
     """Whether the metadata list this broker."""
 
 
@@ -124,7 +124,7 @@ class ReplicaFetcher:
         self._traffic = side.traffic
         self._on_high_watermark = side.on_high_watermark
         self._rebuilds = side.rebuilds
-        self._is_listed = side._is_listed
+        self.is_listed = side.is_listed
         self._truncates_on_fetch = side.version.truncates_on_fetch
         self._worker = Worker(name, self.step, clock, interrupt=leader.close, backoff_ms=backoff_ms, workers=workers)
         followed = self._followed = Followed(
@@ -133,7 +133,7 @@ class ReplicaFetcher:
         self._lock, self._states = followed.lock, followed.states
         self._asked_leader = AskedLeader(leader, followed)
         truncation = Truncation(self._asked_leader, side.report, side.on_set_aside)
-        self._alignment = Alignment(followed, leader, truncation, side.read, Copies(side._read_all), side.version)
+        self._alignment = Alignment(followed, leader, truncation, side.read, Copies(side.read_all), side.version)
         self._deletions = Deletions(followed.unlocking(side.ask), truncation)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._reserves = side.partitions.availability.disks.reserves
@@ -221,10 +221,10 @@ class ReplicaFetcher:
         with self._lock:
             return self._followed.remove(partitions)
 
-    def _has_any(self, partitions: Iterable[TopicPartition]) -> bool:
+    def has_any(self, partitions: Iterable[TopicPartition]) -> bool:
         return not self._followed.held.isdisjoint(partitions)
 
-    def _await_appends(self) -> None:
+    def await_appends(self) -> None:
         with self._lock:
             pass
 
@@ -240,7 +240,7 @@ class ReplicaFetcher:
 
     def step(self) -> int:
         """One round. Returns how long to wait before the next one, 0 for not at all."""
-        if self._is_listed is not None and not self._is_listed(self._leader.leader_id):
+        if self.is_listed is not None and not self.is_listed(self._leader.leader_id):
             return _UNLISTED_MS  # a fetch would confirm it as the leader of all its partitions, while it loses them
         AWAITED.add(me := threading.get_ident())  # what `awaited` does, at a tenth of the cost
         try:

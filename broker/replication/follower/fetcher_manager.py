@@ -38,9 +38,9 @@ class FetcherManager:
     def __init__(self, num_fetchers: int, make: MakeFetcher, failed: FailedPartitions, metrics: Metrics) -> None:
         self._num_fetchers = num_fetchers
         self._make = make
-        self._failed = failed
+        self.failed = failed
         self._metrics = metrics
-        self._directory_number: Callable[[TopicPartition], int] = lambda tp: 0
+        self.directory_number: Callable[[TopicPartition], int] = lambda tp: 0
         # Nobody waits under it for a fetcher that is appending. The gauges are lock-free: `list` copies in one step.
         self._lock = TracedLock()
         self._fetchers: dict[FetcherId, tuple[Node, ReplicaFetcher]] = {}
@@ -56,7 +56,7 @@ class FetcherManager:
         groups: dict[tuple[FetcherId, Node], dict[TopicPartition, InitialFetchState]] = {}
         for fetcher_id in {self._id_of(tp, state) for tp, state in states.items()}:
             if (held := self._fetchers.get(fetcher_id)) is not None:
-                held[1]._await_appends()
+                held[1].await_appends()
         with self._lock:
             for tp, state in states.items():
                 groups.setdefault((self._id_of(tp, state), state.leader), {})[tp] = state
@@ -67,10 +67,10 @@ class FetcherManager:
 
     def _id_of(self, tp: TopicPartition, state: InitialFetchState) -> FetcherId:
         count = self._num_fetchers
-        return FetcherId(state.leader.id, self._directory_number(tp) * count + fetcher_index(tp, count))
+        return FetcherId(state.leader.id, self.directory_number(tp) * count + fetcher_index(tp, count))
 
     def _holders(self, partitions: Collection[TopicPartition]) -> list[ReplicaFetcher]:
-        return [fetcher for _, fetcher in list(self._fetchers.values()) if fetcher._has_any(partitions)]
+        return [fetcher for _, fetcher in list(self._fetchers.values()) if fetcher.has_any(partitions)]
 
     def _fetcher(self, fetcher_id: FetcherId, node: Node) -> ReplicaFetcher:
         held = self._fetchers.get(fetcher_id)
@@ -91,11 +91,11 @@ class FetcherManager:
         if not wanted:
             return removed
         for fetcher in self._holders(wanted):
-            fetcher._await_appends()
+            fetcher.await_appends()
         with self._lock:
             for fetcher in self._holders(wanted):
                 removed.update(fetcher.remove(wanted))
-        self._failed.remove(wanted)
+        self.failed.remove(wanted)
         return removed
 
     def update_topic_ids(self, topic_ids: Mapping[TopicPartition, bytes | None]) -> None:
@@ -125,7 +125,7 @@ class FetcherManager:
         if num_fetchers == self._num_fetchers:
             return
         for _, fetcher in list(self._fetchers.values()):
-            fetcher._await_appends()
+            fetcher.await_appends()
         with self._lock:
             logger.info("num.replica.fetchers changed from %d to %d", self._num_fetchers, num_fetchers)
             self._num_fetchers = num_fetchers

@@ -49,7 +49,9 @@ class LeaderEndpoint(Protocol):
         """The leader's log end (-1), log start (-2) or local log start (-4); raises the partition's error."""
         ...
 
-    def _offsets(self, asked: Mapping[TopicPartition, int], timestamp: int) -> dict[TopicPartition, int | ErrorCode]:
+    def list_offsets(
+        self, asked: Mapping[TopicPartition, int], timestamp: int
+    ) -> dict[TopicPartition, int | ErrorCode]:
         """`offset` for many partitions, each with its current leader epoch."""
         ...
 
@@ -161,12 +163,14 @@ class RemoteLeader:
         return answers
 
     def offset(self, tp: TopicPartition, timestamp: int, current_leader_epoch: int) -> int:
-        answer = self._offsets({tp: current_leader_epoch}, timestamp)[tp]
+        answer = self.list_offsets({tp: current_leader_epoch}, timestamp)[tp]
         if isinstance(answer, ErrorCode):
             raise ApiError(answer)
         return answer
 
-    def _offsets(self, asked: Mapping[TopicPartition, int], timestamp: int) -> dict[TopicPartition, int | ErrorCode]:
+    def list_offsets(
+        self, asked: Mapping[TopicPartition, int], timestamp: int
+    ) -> dict[TopicPartition, int | ErrorCode]:
         topics: dict[str, ListOffsetsTopic] = {}
         for tp, epoch in asked.items():
             topics.setdefault(tp.topic, ListOffsetsTopic(name=tp.topic)).partitions.append(

@@ -120,7 +120,7 @@ class AlterPartitionManager:
             topic.partitions.append(partition_data(tp.partition, item.proposal, version))
         epoch = self._broker_epoch()
         request = AlterPartitionRequest(broker_id=self._broker_id, broker_epoch=epoch, topics=list(topics.values()))
-        min_isrs = {tp.topic: it for tp, item in items.items() if (it := item.proposal._min_isr) is not None}
+        min_isrs = {tp.topic: it for tp, item in items.items() if (it := item.proposal.min_isr) is not None}
         if min_isrs:
             told = [TopicMinIsr.of(topic, count) for topic, count in min_isrs.items()]
             request.unknown_tags = tags_of(Reports(broker_epoch=epoch, topics=told))
@@ -179,7 +179,7 @@ class AlterPartitionManager:
                     tuple(partition.isr),
                     recovery_state,
                     partition.partition_epoch,
-                    _has_eligible=guidance is not None and guidance.has_eligible,
+                    has_eligible=guidance is not None and guidance.has_eligible,
                 )
         return answers
 

@@ -45,9 +45,9 @@ class LeaderAndIsr:
     joins: tuple[int, int] | None = None
     """Of a proposal: who is to join the ISR, and in which broker epoch it had what it needs for that (KIP-903), -1 if
     that is not known. None if nobody joins."""
-    _min_isr: int | None = field(default=None, compare=False, repr=False)
+    min_isr: int | None = field(default=None, compare=False, repr=False)
     """Of a proposal to a controller that keeps eligible leader replicas: the leader's `min.insync.replicas`."""
-    _has_eligible: bool = field(default=False, compare=False, repr=False)
+    has_eligible: bool = field(default=False, compare=False, repr=False)
     """Of a response: the partition has eligible leader replicas."""
 
 

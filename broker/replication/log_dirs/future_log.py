@@ -110,7 +110,7 @@ def copy_slice(partition: Partition, max_bytes: int) -> Slice:
     return Slice(Progress.CAUGHT_UP if caught_up else Progress.COPIED, len(data))
 
 
-def _waits_for_room(partition: Partition) -> bool:
+def waits_for_room(partition: Partition) -> bool:
     """Whether the future log's disk is full. It then only follows the current log's deletions."""
     if (future := partition.future_log) is None or admit(Use.GROW, future) is GO:
         return False

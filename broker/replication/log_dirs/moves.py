@@ -16,7 +16,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication._throttling.throttle import ReplicationQuota
 from odradek.broker.replication.follower.fetcher_manager import fetcher_index
 from odradek.broker.replication.log_dirs import future_log
-from odradek.broker.replication.log_dirs.future_log import Progress, _waits_for_room
+from odradek.broker.replication.log_dirs.future_log import Progress, waits_for_room
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.log._directory.admission import GO, Use
@@ -131,7 +131,7 @@ class LogDirMover:
 
     def _copy(self, partition: Partition) -> bool:
         """Copy a slice; True if the move is over."""
-        if _waits_for_room(partition):
+        if waits_for_room(partition):
             self._stalled.add(partition.topic_partition)
             return False
         progress, size = future_log.copy_slice(partition, SLICE_BYTES)

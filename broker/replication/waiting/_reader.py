@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication._leader.fetch_reads import PausedFetch, Replicas, Results, read_entries
 from odradek.broker.replication._replica.remote_tier import AwaitedRead, RemoteTier, remote_tier_of
-from odradek.broker.replication.metrics import _Widths as Widths
+from odradek.broker.replication.metrics import ReaderWidths as Widths
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
 from odradek.broker.replication.waiting._downloads import choose_downloads

@@ -19,22 +19,22 @@ _LAST_OFFSET = attrgetter("last_offset")
 _NO_TIMEOUT_MS = 2**31 - 1
 
 
-class _Waiter(NamedTuple):
+class Waiter(NamedTuple):
     """A written batch of a run."""
 
     last_offset: int
     sender: Any
 
 
-ReplicatedCallback = Callable[[list[_Waiter], ErrorCode], None]
+ReplicatedCallback = Callable[[list[Waiter], ErrorCode], None]
 """Called with each append exactly once, from any thread, for one or more at a time."""
 
 
-def _waiters_of(run: Run) -> list[_Waiter]:
+def waiters_of(run: Run) -> list[Waiter]:
     """The written batches with acks=all, or all of them if the run awaits a flush, in log order."""
     offsets, aside, needs_all_replicas, new = run.offsets, run.aside, run.needs_all_replicas, tuple.__new__
     waiters = [
-        new(_Waiter, (offsets[sender] + batch.last_offset_delta, sender))
+        new(Waiter, (offsets[sender] + batch.last_offset_delta, sender))
         for sender, batch in run.batches.items()
         if (needs_all_replicas(sender) or run.awaits_flush) and not (aside and run.has_failed(sender))
     ]
@@ -58,7 +58,7 @@ class DelayedAppends(DelayedOperation):
         self,
         timeout_ms: int,
         tp: TopicPartition,
-        appends: list[_Waiter],
+        appends: list[Waiter],
         partitions: Partitions,
         metrics: ReplicaMetrics,
         callback: ReplicatedCallback,
@@ -102,7 +102,7 @@ class DelayedAppends(DelayedOperation):
             self._callback(released, error)
         return not self._waiting
 
-    def _take(self, count: int | None) -> list[_Waiter]:
+    def _take(self, count: int | None) -> list[Waiter]:
         with self._waiting_lock:
             taken = self._waiting[:count]
             self._waiting = self._waiting[len(taken) :]

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import PartitionAppendResult
-from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, _Waiter, timeout_of
+from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, Waiter, timeout_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.purgatory import DelayedOperation
@@ -38,7 +38,7 @@ class DelayedProduce(DelayedOperation):
         self._waits = []
         for tp, result in results.items():
             if result.error is ErrorCode.NONE:
-                waiters = [_Waiter(result.last_offset, result)]
+                waiters = [Waiter(result.last_offset, result)]
                 result.error = ErrorCode.REQUEST_TIMED_OUT
                 self._waits.append(DelayedAppends(timeout_ms, tp, waiters, partitions, metrics, _set_error, acks))
 
@@ -52,5 +52,5 @@ class DelayedProduce(DelayedOperation):
         self._callback(self._results)
 
 
-def _set_error(appends: list[_Waiter], error: ErrorCode) -> None:
+def _set_error(appends: list[Waiter], error: ErrorCode) -> None:
     appends[0].sender.error = error

@@ -7,7 +7,7 @@ from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.fetching._sessions import PartitionKey
-from odradek.broker.replication.metrics import _Widths as Widths
+from odradek.broker.replication.metrics import ReaderWidths as Widths
 from odradek.broker.replication.results import (
     CONSUMER_REPLICA_ID,
     FUTURE_REPLICA_ID,

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from odradek.broker.replication._availability import Availability
 from odradek.broker.replication.results import PartitionAppendResult
-from odradek.broker.replication.waiting.delayed_appends import _Waiter, _waiters_of
+from odradek.broker.replication.waiting.delayed_appends import Waiter, waiters_of
 from odradek.broker.requests._produce.admission import Produce
 from odradek.broker.requests._produce.holding import gate_of
 from odradek.broker.requests._produce.responses import fail, respond_to_all
@@ -28,7 +28,7 @@ from odradek.network.protocol.errors import ErrorCode
 _CLIENT: Final = AppendOrigin.CLIENT
 _IS_AHEAD: Final = attrgetter("request.is_ahead")
 
-Waits = list[tuple[Route, list[_Waiter]]]
+Waits = list[tuple[Route, list[Waiter]]]
 """The written batches that wait for the replicas or for a sync, in log order for each partition."""
 
 
@@ -92,7 +92,7 @@ def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
     waits: Waits = []
     for route, run in _runs_of(produces).items():
         # To the partition that the batches were checked for, which a topic of the same name may have replaced since.
-        if not appender.append_run(route.tp, run, route.partition) and (waiters := _waiters_of(run)):
+        if not appender.append_run(route.tp, run, route.partition) and (waiters := waiters_of(run)):
             waits.append((route, waiters))
         if run.aside:
             for produce in filter(run.has_failed, run.aside):

@@ -58,7 +58,7 @@ class Routes:
         self._broker = broker
         self._is_costly = is_costly
         self.snapshot = broker.metadata_cache.snapshot
-        self._of_partitions = broker.replica_manager.partitions._revision
+        self._of_partitions = broker.replica_manager.partitions.revision
         self._of_logs = broker.replica_manager.log_manager.env.revision
         self.topics: dict[str | bytes, tuple[str | None, dict[int, Route]]] = {}
 
@@ -68,7 +68,7 @@ class Routes:
         replicas = broker.replica_manager
         if (
             self.snapshot is broker.metadata_cache.snapshot
-            and self._of_partitions is replicas.partitions._revision
+            and self._of_partitions is replicas.partitions.revision
             and self._of_logs is replicas.log_manager.env.revision
         ):
             return self

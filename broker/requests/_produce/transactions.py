@@ -47,8 +47,8 @@ def waits_for_verification(broker: BrokerContext, produce: Produce, resume: Call
     get_log = broker.replica_manager.partitions.get_log
     verify_batches(questions.append, get_log, transactional_id, batches, proceed, adds_partitions)
     for question in questions:
-        if not adds_partitions and broker.txn_coordinator._confirms(question):
-            broker.transaction_verifier._confirm(question)  # this broker is the coordinator, so it sends no request
+        if not adds_partitions and broker.txn_coordinator.confirms(question):
+            broker.transaction_verifier.confirm(question)  # this broker is the coordinator, so it sends no request
         else:
             is_waiting = True
             (broker.partition_adder.add if adds_partitions else broker.transaction_verifier.verify)(question)

@@ -8,7 +8,7 @@ from typing import Any, Final
 from odradek.broker.requests._produce.admission import Produce, Topic
 from odradek.broker.requests._read_ahead import Terms
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.quota_call import _is_limited
+from odradek.broker.requests.quota_call import is_limited
 from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.records._traits import REFUSED
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
@@ -20,7 +20,7 @@ _PARTITION_BYTES: Final = 3 << 10
 def terms_of(broker: BrokerContext, produce: Produce) -> Terms | None:
     """Returns None if the next request has to wait for this one's response."""
     request, quotas, depth = produce.request, broker.quotas, broker.read_ahead.depth
-    if produce.failures or _is_limited(request, quotas.produce) or _is_limited(request, quotas.request):
+    if produce.failures or is_limited(request, quotas.produce) or is_limited(request, quotas.request):
         return None
     kept_bytes = len(produce.transactional_id or "")
     for topic in produce.topics:

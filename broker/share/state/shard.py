@@ -10,7 +10,7 @@ import logging
 from typing import NamedTuple
 
 from odradek.broker.coordinator._stored_records import scans_of
-from odradek.broker.coordinator.coordinator_log import _plain_batch
+from odradek.broker.coordinator.coordinator_log import plain_batch
 from odradek.broker.share.persister import UNINITIALIZED, ShareKey, StateChange, StateSummary, StoredState
 from odradek.broker.share.state import records
 from odradek.broker.share.state.batches import merge
@@ -198,7 +198,7 @@ class Shard:
         if not self.is_open:
             raise ApiError(ErrorCode.NOT_COORDINATOR)
         record = encode_record(0, 0, *records.encode(key, value))
-        offset = self.log.append(_plain_batch(record, 1, self._clock.wall_ms(), NO_SEQUENCE))
+        offset = self.log.append(plain_batch(record, 1, self._clock.wall_ms(), NO_SEQUENCE))
         self.end_offset = offset + 1
         return offset
 

@@ -12,7 +12,7 @@ from odradek._registry.formats.protobuf_text import normalized, proto_text
 from odradek._registry.formats.values import MAX_NESTING, TOO_DEEP, InvalidSchemaError, Parsed, Source, in_reference
 from odradek.schemas._protobuf_dialect import imports_of, outline, tokens_of
 from odradek.schemas.errors import MissingPackageError, UnsupportedSchemaError
-from odradek.schemas.protobuf_files import MAIN, _read, is_descriptor
+from odradek.schemas.protobuf_files import MAIN, is_descriptor, read_files
 from odradek.schemas.protobuf_imports import built_in
 from odradek.schemas.registry import PROTOBUF, Schema
 
@@ -74,7 +74,7 @@ def _check_nesting(text: str) -> None:
 
 def _compile(source: Source) -> tuple[Any, Any, bool]:
     try:
-        files, is_whole = _read(Schema(0, PROTOBUF, source.text, source.references))
+        files, is_whole = read_files(Schema(0, PROTOBUF, source.text, source.references))
     except MissingPackageError:
         raise
     except UnsupportedSchemaError as error:

@@ -12,7 +12,7 @@ from typing import Any
 import click
 from rich.filesize import decimal
 
-from odradek.cli._admin.health import Finding, Limits, Picture, Severity, _CriticalError, _listing, findings, look
+from odradek.cli._admin.health import CriticalError, Finding, Limits, Picture, Severity, findings, listing, look
 from odradek.cli._admin.zookeeper_health import Ensemble, ServerState, zookeeper_findings, zookeeper_summary
 from odradek.cli._connection.client import bootstrap_option, cluster
 from odradek.cli._terminal.option_types import Milliseconds
@@ -49,7 +49,7 @@ class _ForMonitors(click.Command):
 def _unknown() -> Iterator[None]:
     try:
         yield
-    except _CriticalError:
+    except CriticalError:
         raise
     except CommandError as error:
         raise CommandError(str(error), exit_code=UNKNOWN) from None
@@ -274,8 +274,8 @@ def _settled(
         found = zookeeper_findings(servers)
         text = "; ".join([*(each.text for each in found), str(last)])
         if any(each.severity is Severity.CRITICAL for each in found):
-            raise _CriticalError(f"no ZooKeeper server serves: {text}")
-        raise _CriticalError(text) if isinstance(last, _CriticalError) else CommandError(text)
+            raise CriticalError(f"no ZooKeeper server serves: {text}")
+        raise CriticalError(text) if isinstance(last, CriticalError) else CommandError(text)
     return last, servers
 
 
@@ -312,17 +312,17 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
                 "directory": each.directory,
                 "reason": History(each.history).name.lower(),
             }
-            for broker, each in picture._outside
+            for broker, each in picture.outside
         ],
         "under_replicated": list(map(str, picture.under_replicated)),
         "under_min_isr": list(map(str, picture.under_min_isr)),
         "not_preferred": list(map(str, picture.not_preferred)),
         "on_one_machine": list(map(str, picture.on_one_machine)),
-        "damage": [each.facts() for each in picture._damage],
+        "damage": [each.facts() for each in picture.damage],
         "set_aside_bytes": {str(broker): size for broker, size in picture.set_aside_bytes.items()},
         "committed_records_set_aside": {str(broker): count for broker, count in picture.committed_aside.items()},
-        "scrub_age_ms": {str(broker): age for broker, age in picture._scrub_ages_ms.items()},
-        "never_scrubbed": picture._unscrubbed,
+        "scrub_age_ms": {str(broker): age for broker, age in picture.scrub_ages_ms.items()},
+        "never_scrubbed": picture.unscrubbed,
         "reassigning": list(map(str, picture.reassigning)),
         "leaders": {str(broker): count for broker, count in picture.leaders.items()},
         "largest_lag": None
@@ -343,10 +343,10 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
 
 
 def _damage_text(picture: Picture) -> str:
-    if not (ages := picture._scrub_ages_ms):
+    if not (ages := picture.scrub_ages_ms):
         return "-"
-    found = counted(len(picture._damage), "range")
-    if never := picture._unscrubbed:
+    found = counted(len(picture.damage), "range")
+    if never := picture.unscrubbed:
         return f"{found} so far; no complete scrub on broker{'s' * (len(never) > 1)} {', '.join(map(str, never))}"
     return f"{found}; oldest scrub {max(ages.values()) / 3_600_000:.1f} h ago"
 
@@ -385,7 +385,7 @@ def _print_health(picture: Picture, found: list[Finding], worst: Severity, serve
             f"{fullest.used} %, {decimal(fullest.usable_bytes)} left ({fullest.directory} of broker {fullest.broker})"),
     ]  # fmt: skip
     if shared := picture.on_one_machine:
-        lines.append(("Shared machine", _listing(f"replicas of {counted(len(shared), 'partition')}", shared)))
+        lines.append(("Shared machine", listing(f"replicas of {counted(len(shared), 'partition')}", shared)))
     for name, value in lines:
         click.echo(f"{name + ':':18}{value}")
     if found:

@@ -77,7 +77,7 @@ class Severity(IntEnum):
     CRITICAL = 2
 
 
-class _CriticalError(CommandError):
+class CriticalError(CommandError):
     """The brokers cannot answer all questions, but the state is known to be critical."""
 
     def __init__(self, message: str) -> None:
@@ -140,29 +140,29 @@ class Picture:
     """Brokers that are registered and do not answer."""
     seen: dict[int, frozenset[int]] = field(default_factory=dict)
     """What each broker that answers tells clients of the live brokers; one that has just started does not know all."""
-    _held_back: dict[TopicPartition, list[int]] = field(default_factory=dict)
+    held_back: dict[TopicPartition, list[int]] = field(default_factory=dict)
     """Compacted partitions that keep tombstones or markers, with the absent replicas that they wait for."""
     tiering: dict[int, str] = field(default_factory=dict)
     """By broker: what is wrong with its remote store or its tasks there."""
-    _damage: list[Damaged] = field(default_factory=list)
+    damage: list[Damaged] = field(default_factory=list)
     set_aside_bytes: dict[int, int] = field(default_factory=dict, kw_only=True)
     """Of the `.salvaged` files, by broker that has some."""
     committed_aside: dict[int, int] = field(default_factory=dict, kw_only=True)
     """The committed offsets in those files, by broker that has some."""
-    _scrub_ages_ms: dict[int, int] = field(default_factory=dict)
+    scrub_ages_ms: dict[int, int] = field(default_factory=dict)
     """By broker: how long ago its last pass ended. Apache Kafka and earlier releases have no scrub."""
-    _unscrubbed: list[int] = field(default_factory=list)
+    unscrubbed: list[int] = field(default_factory=list)
     """The brokers that have not checked all their logs yet."""
-    _unchecked: list[str] = field(default_factory=list)
-    _outside: list[tuple[int, OutsideReplica]] = field(default_factory=list)
+    unchecked: list[str] = field(default_factory=list)
+    outside: list[tuple[int, OutsideReplica]] = field(default_factory=list)
     """The replicas that stay out of the ISR because of what their directories hold, each with its broker."""
     on_one_machine: list[TopicPartition] = field(default_factory=list, kw_only=True)
     """The partitions with several replicas on one machine, apart from those that are being reassigned."""
-    _running: dict[TopicPartition, Ongoing] = field(default_factory=dict, kw_only=True)
-    _isolated: list[int] = field(default_factory=list, kw_only=True)
-    _missing_copies: dict[int, list[TopicPartition]] = field(default_factory=dict, kw_only=True)
+    ongoing: dict[TopicPartition, Ongoing] = field(default_factory=dict, kw_only=True)
+    isolated: list[int] = field(default_factory=list, kw_only=True)
+    missing_copies: dict[int, list[TopicPartition]] = field(default_factory=dict, kw_only=True)
     """By broker: the partitions whose only copy it should have, and lacks."""
-    _machines: Machines = field(default_factory=Machines, kw_only=True)
+    machines: Machines = field(default_factory=Machines, kw_only=True)
 
     @property
     def partitions(self) -> dict[TopicPartition, PartitionMetadata]:
@@ -196,13 +196,13 @@ class Picture:
     def under_min_isr(self) -> list[TopicPartition]:
         """The partitions that refuse writes with acks=all, by the brokers' rule, which also counts machines."""
         machine_of = {
-            broker: each.brokers[0] for broker, each in self._machines.supervised.items() if not each.may_share
+            broker: each.brokers[0] for broker, each in self.machines.supervised.items() if not each.may_share
         }
         found = []
         for tp, each in self.partitions.items():
-            adding, min_isr = self._running[tp].adding if tp in self._running else (), self.min_isr.get(tp.topic, 1)
+            adding, min_isr = self.ongoing[tp].adding if tp in self.ongoing else (), self.min_isr.get(tp.topic, 1)
             if min_isr == BY_MACHINES:
-                min_isr = default_min_isr(len({self._machines.of(it) for it in each.replicas if it not in adding}))
+                min_isr = default_min_isr(len({self.machines.of(it) for it in each.replicas if it not in adding}))
             if spare(each.isr, min_isr, len(each.replicas), machines_of(each.replicas, adding, machine_of)) < 0:
                 found.append(tp)
         return found
@@ -242,9 +242,9 @@ def look(client: ClusterClient) -> Picture:
     """Ask everything. Raises CommandError, ApiError and OSError where nobody answers at all, or not to this user; a
     single broker that does not answer is part of the picture."""
     metadata = client.metadata()
-    if metadata._isolated is not None:
-        raise _CriticalError(
-            f"broker {metadata._isolated.broker} is isolated: it {_ISOLATED}, so its metadata may be old. Check the "
+    if metadata.isolated is not None:
+        raise CriticalError(
+            f"broker {metadata.isolated.broker} is isolated: it {_ISOLATED}, so its metadata may be old. Check the "
             "network and the other machines, and ask one of their brokers"
         )
     try:
@@ -253,8 +253,8 @@ def look(client: ClusterClient) -> Picture:
         raise CommandError(_NO_CONFIGS) from None
     if metadata.controller_id in metadata.brokers:
         try:
-            picture._running = ongoing(client)
-            picture.reassigning = sorted(picture._running)
+            picture.ongoing = ongoing(client)
+            picture.reassigning = sorted(picture.ongoing)
         except (ApiError, ConnectionFailed) as error:
             if isinstance(error, ApiError) and error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
                 raise CommandError(_FORBIDDEN) from None
@@ -266,14 +266,14 @@ def look(client: ClusterClient) -> Picture:
         try:
             asked_first = MetadataRequest(topics=[], unknown_tags=MARK)
             seen = ClusterMetadata.of(client.call_broker(broker, asked_first, _TIMEOUT_MS))
-            picture._isolated += [] if seen._isolated is None else [broker]
+            picture.isolated += [] if seen.isolated is None else [broker]
             picture.seen[broker] = frozenset(seen.brokers)
             picture.disks += _disks(client, broker)
             held_back = held_back_on(client, broker, _TIMEOUT_MS)
-            picture._missing_copies[broker] = sorted(TopicPartition(it.topic, it.partition) for it in held_back.missing)
-            picture._outside += [(broker, each) for each in held_back.outside]
+            picture.missing_copies[broker] = sorted(TopicPartition(it.topic, it.partition) for it in held_back.missing)
+            picture.outside += [(broker, each) for each in held_back.outside]
             if picture.under_replicated:
-                picture._held_back |= {TopicPartition(it.topic, it.partition): it.absent for it in held_back.partitions}
+                picture.held_back |= {TopicPartition(it.topic, it.partition): it.absent for it in held_back.partitions}
             asked = DescribeLogDirsRequest(topics=[], include_tiers=True, include_damage=True)
             tiers = client.call_broker(broker, asked, _TIMEOUT_MS)
             answers[broker] = tiers
@@ -284,17 +284,17 @@ def look(client: ClusterClient) -> Picture:
                 ends.setdefault(tp, {})[broker] = end
         except (ApiError, CommandError, ConnectionFailed):
             picture.silent = sorted({*picture.silent, broker})
-    picture._machines, moving = ask_machines(client, answers), set(picture.reassigning)
+    picture.machines, moving = ask_machines(client, answers), set(picture.reassigning)
     picture.on_one_machine = [
-        tp for tp, it in partitions.items() if tp not in moving and picture._machines.is_shared(it.replicas)
+        tp for tp, it in partitions.items() if tp not in moving and picture.machines.is_shared(it.replicas)
     ]
-    picture._damage = damaged(metadata, answers)
+    picture.damage = damaged(metadata, answers)
     picture.set_aside_bytes = {n: sum(f.size for f in each.set_aside) for n, each in answers.items() if each.set_aside}
     committed = {n: sum(committed_in(f.path) for f in each.set_aside) for n, each in answers.items()}
     picture.committed_aside = {n: count for n, count in committed.items() if count}
-    picture._scrub_ages_ms = {broker: each.scrub_age_ms for broker, each in answers.items() if each.scrub_age_ms >= 0}
-    picture._unscrubbed = [n for n in sorted(metadata.brokers) if not (n in answers and answers[n].scrub_has_completed)]
-    picture._unchecked = unchecked(answers)
+    picture.scrub_ages_ms = {broker: each.scrub_age_ms for broker, each in answers.items() if each.scrub_age_ms >= 0}
+    picture.unscrubbed = [n for n in sorted(metadata.brokers) if not (n in answers and answers[n].scrub_has_completed)]
+    picture.unchecked = unchecked(answers)
     for tp, by_broker in ends.items():
         led_to = by_broker.pop(partitions[tp].leader, None)
         if led_to is not None:
@@ -307,7 +307,7 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
     found = []
 
     def tell(severity: Severity, text: str, about: Iterable[object] = ()) -> None:
-        found.append(Finding(severity, _listing(text, about)))
+        found.append(Finding(severity, listing(text, about)))
 
     if picture.metadata.controller_id not in picture.metadata.brokers:
         tell(Severity.CRITICAL, "no controller")
@@ -315,13 +315,13 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         tell(Severity.CRITICAL, f"{counted(len(picture.offline), 'partition')} without a leader", picture.offline)
     for line in (*_missing_lines(picture), *summary(waits(picture.metadata))):
         tell(Severity.CRITICAL, line)
-    for is_served, line in damage_lines(picture._damage):
+    for is_served, line in damage_lines(picture.damage):
         tell(Severity.CRITICAL if is_served else Severity.WARNING, line)
-    for line in picture._unchecked:
+    for line in picture.unchecked:
         tell(Severity.WARNING, f"{line}; `odradek log scrub` tries again")
     if picture.silent:
         tell(Severity.CRITICAL, "brokers that do not respond", picture.silent)
-    for broker in picture._isolated:
+    for broker in picture.isolated:
         tell(Severity.CRITICAL, f"broker {broker} is isolated: it {_ISOLATED}")
     offline = set(picture.offline)
     below = [tp for tp in picture.under_min_isr if tp not in offline]
@@ -344,9 +344,9 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         tell(Severity.WARNING, _UNFOLLOWED, unfollowed)
     for text, directories in _outside_by_remedy(picture).items():
         tell(Severity.WARNING, text, directories)
-    for text in picture._machines.differences():
+    for text in picture.machines.differences():
         tell(Severity.WARNING, text)
-    if held := picture._held_back:
+    if held := picture.held_back:
         absent = sorted({broker for brokers in held.values() for broker in brokers})
         who = f"broker{'s' * (len(absent) > 1)} {', '.join(map(str, absent))}"
         tell(Severity.WARNING, f"compaction is held back by the absent replicas of {who}", sorted(held))
@@ -375,10 +375,10 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
 
 def _missing_lines(picture: Picture) -> list[str]:
     return [
-        _listing(f"broker {broker} lacks the only copy of {counted(len(missing), 'partition')}", missing)
+        listing(f"broker {broker} lacks the only copy of {counted(len(missing), 'partition')}", missing)
         + ". They stay offline. Mount its disk or correct log.dirs, and restart it. If the records are lost for good, "
         "`odradek log give-up --missing` starts all such partitions empty"
-        for broker, missing in picture._missing_copies.items()
+        for broker, missing in picture.missing_copies.items()
         if missing
     ]
 
@@ -394,7 +394,7 @@ def _unfollowed(picture: Picture) -> list[int]:
                 followed.add(each.leader)
             elif tp not in moving:
                 followers.setdefault(each.leader, set()).update(set(each.replicas) - {each.leader})
-    excused = {*picture.silent, *(broker for broker, _ in picture._outside)}
+    excused = {*picture.silent, *(broker for broker, _ in picture.outside)}
     excused.update(disk.broker for disk in picture.disks if disk.is_full or disk.error)
     return sorted(leader for leader in followers.keys() - followed if followers[leader] & (in_sync - excused))
 
@@ -412,7 +412,7 @@ def _remedies(disk: Disk) -> str:
 def _outside_by_remedy(picture: Picture) -> dict[str, list[str]]:
     """A directory with another topic id is dispensable only if a replica with the right id leads the partition."""
     leaders = {tp: each.leader for tp, each in picture.partitions.items()}
-    outside = {(broker, TopicPartition(each.topic, each.partition)): each for broker, each in picture._outside}
+    outside = {(broker, TopicPartition(each.topic, each.partition)): each for broker, each in picture.outside}
     found: dict[str, list[str]] = {}
     for (broker, tp), each in outside.items():
         leader = leaders.get(tp, -1)
@@ -423,7 +423,7 @@ def _outside_by_remedy(picture: Picture) -> dict[str, list[str]]:
     return found
 
 
-def _listing(text: str, about: Iterable[object]) -> str:
+def listing(text: str, about: Iterable[object]) -> str:
     named = list(map(str, about))
     more = f" and {len(named) - _NAMED} more" if len(named) > _NAMED else ""
     return f"{text}: {', '.join(named[:_NAMED])}{more}" if named else text

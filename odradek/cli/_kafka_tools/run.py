@@ -20,7 +20,7 @@ from odradek.cli._kafka_tools.line import Line, usage
 from odradek.cli._kafka_tools.table import TOOLS
 from odradek.cli._records import consume
 from odradek.cli._terminal.output import note
-from odradek.cli.main import _errors_reported, odradek
+from odradek.cli.main import errors_reported, odradek
 from odradek.client._topics import partition_count
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
@@ -39,7 +39,7 @@ def run(name: str, arguments: Sequence[str]) -> int:
     """Returns the exit code, which is 1 for a wrong command line too."""
     tool = TOOLS[name]
     try:
-        with _errors_reported():
+        with errors_reported():
             line = Line(tool, arguments)
             if "help" in line.given:
                 click.echo(usage(name, tool))

@@ -6,7 +6,7 @@ import click
 
 from odradek.cli._connection.client import bootstrap_option, cluster
 from odradek.cli._connection.presence import no_topics
-from odradek.cli._replicas.log_dirs import TIMEOUT_MS, _brokers
+from odradek.cli._replicas.log_dirs import TIMEOUT_MS, chosen_brokers
 from odradek.cli._terminal.option_types import Milliseconds
 from odradek.cli._terminal.output import note, rows, warn
 from odradek.client._damage import damaged, unchecked
@@ -43,7 +43,7 @@ def command(bootstrap_server: str, broker_list: str | None, topics: tuple[str, .
             DescribableLogDirTopic(topic=name, partitions=list(metadata.topics[name].partitions)) for name in topics
         ]
         start = DescribeLogDirsRequest(topics=named or None, include_damage=True, start_scrub=True)
-        answers = {broker: _ask(client, broker, start) for broker in _brokers(client, broker_list)}
+        answers = {broker: _ask(client, broker, start) for broker in chosen_brokers(client, broker_list)}
         skipped = [
             f"broker {broker} is Apache Kafka or an earlier release, which has no scrub"
             for broker, answer in answers.items()

@@ -9,7 +9,7 @@ from rich.filesize import decimal
 
 from odradek.cli._connection.client import bootstrap_option, cluster
 from odradek.cli._connection.presence import no_topics
-from odradek.cli._replicas.log_dirs import TIMEOUT_MS, _brokers
+from odradek.cli._replicas.log_dirs import TIMEOUT_MS, chosen_brokers
 from odradek.cli._terminal.output import note, rows, warn
 from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
@@ -40,7 +40,7 @@ def command(bootstrap_server: str, broker_list: str | None, topics: tuple[str, .
         hosts = {n for topic in metadata.topics.values() for p in topic.partitions.values() for n in p.replicas}
         unlisted = [] if broker_list else [f"broker {each}" for each in sorted(hosts - metadata.brokers.keys())]
         try:
-            for broker in _brokers(client, broker_list):
+            for broker in chosen_brokers(client, broker_list):
                 answer = _ask(client, broker)
                 unlisted += [f"{each.log_dir} of broker {broker}" for each in answer.results if each.error_code]
                 files = [each for each in answer.set_aside if not topics or each.topic in topics]

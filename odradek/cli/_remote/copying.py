@@ -87,12 +87,12 @@ class Copier:
         commit(earlier := _reusable(manifest, source.manifest))
         salvage = Salvage(self.reader, source, self.allows_gaps)
         for segment in source.manifest.segments:
-            copy = self._reused(salvage, segment, to, earlier) or self._segment(segment, salvage, self._upload(to))
+            copy = self._reused(salvage, segment, to, earlier) or self.copy_segment(segment, salvage, self.uploader(to))
             if manifest.segment_at(copy.end_offset - 1) != copy:
                 commit(manifest.ending_by(copy.base_offset).with_segment(copy, _EPOCHS))
         source = salvage.result()
         if source.open_transactions:
-            commit(manifest.with_segment(self._markers(source, self._upload(to)), _EPOCHS))
+            commit(manifest.with_segment(self._markers(source, self.uploader(to)), _EPOCHS))
         self._record_gaps(source, to, manifest)
         return source
 
@@ -113,26 +113,26 @@ class Copier:
         loaded = None if to is None else load(self.to_store, to)
         finished, to = Manifest() if loaded is None else loaded.manifest, to or source.place
         salvage, earlier = Salvage(self.reader, source, self.allows_gaps), _reusable(finished, source.manifest)
-        nowhere, silent = replace(self, to_store=_NOWHERE)._upload(to), replace(self, progress=lambda _: None)
+        nowhere, silent = replace(self, to_store=_NOWHERE).uploader(to), replace(self, progress=lambda _: None)
         copies = []
 
         def mend(planned: Segment, write: Callable[[_Start], Segment]) -> None:
             copy = finished.segment_at(planned.end_offset - 1) if mends else None
             if copy is not None and copy.index_checksum == planned.index_checksum and not self._is_intact(to, copy):
-                write(self._upload(to, copy.name))
+                write(self.uploader(to, copy.name))
 
         for segment in source.manifest.segments:
             copy = self._reused(salvage, segment, to, earlier)
             if copy is None:
-                again = partial(silent._segment, segment, salvage.fork())
-                mend(copy := self._segment(segment, salvage, nowhere), again)
+                again = partial(silent.copy_segment, segment, salvage.fork())
+                mend(copy := self.copy_segment(segment, salvage, nowhere), again)
             copies.append(copy)
         source = salvage.result()
         if source.open_transactions:
             mend(self._markers(source, nowhere), partial(self._markers, source))
         return replace(source, manifest=replace(source.manifest, segments=tuple(copies)))
 
-    def _upload(self, to: Place, name: str = "") -> _Start:
+    def uploader(self, to: Place, name: str = "") -> _Start:
         return lambda base_offset: Upload(self.to_store, to, base_offset, _EPOCH, self.chance, name)
 
     def _reused(self, salvage: Salvage, segment: Segment, to: Place, earlier: Manifest) -> Segment | None:
@@ -152,7 +152,7 @@ class Copier:
         except (NotFound, Damaged):
             return False
 
-    def _segment(self, segment: Segment, salvage: Salvage, start: _Start) -> Segment:
+    def copy_segment(self, segment: Segment, salvage: Salvage, start: _Start) -> Segment:
         upload = start(segment.base_offset)
         for data in salvage.parts(segment):
             for _, batch in batches_in(data):

@@ -39,7 +39,7 @@ def command(bootstrap_server: str, broker_list: str | None, topic_list: str | No
     original.
     """
     with cluster(bootstrap_server) as client:
-        wanted = _brokers(client, broker_list)
+        wanted = chosen_brokers(client, broker_list)
         topics = None
         problems = []
         if topic_list is not None:
@@ -82,7 +82,7 @@ def held_back_on(client: ClusterClient, broker: int, timeout_ms: int = TIMEOUT_M
     return carried(response, HeldBack) or HeldBack()
 
 
-def _brokers(client: ClusterClient, text: str | None) -> list[int]:
+def chosen_brokers(client: ClusterClient, text: str | None) -> list[int]:
     known = sorted(client.brokers())
     if text is None:
         return known

@@ -25,7 +25,7 @@ from odradek.dev._channel import publish
 from odradek.dev._containers import DOCKER, ContainerListeners
 from odradek.dev._registry import DEFAULT_PORT, NEEDS_EXTRA, RegistrySockets, is_installed
 from odradek.dev._steering import Steering
-from odradek.dev.cluster import _KAFKAS_SHARE_GROUPS, _QUICK_RESTARTS, HOST, READY_TIMEOUT_MS
+from odradek.dev.cluster import HOST, KAFKAS_SHARE_GROUPS, QUICK_RESTARTS, READY_TIMEOUT_MS
 from odradek.dev.console_sockets import FIRST_PORT, bind_consoles
 from odradek.dev.control import ControlServer
 from odradek.dev.data_directory import refuse_to_open
@@ -181,7 +181,7 @@ def _start(
             zookeeper=zookeeper or (JAVA if java else DEFAULT),
             keeps_data=data_dir is not None,
             restarts=restart,
-            settings=(_KAFKAS_SHARE_GROUPS if control else _QUICK_RESTARTS) | settings,
+            settings=(KAFKAS_SHARE_GROUPS if control else QUICK_RESTARTS) | settings,
             log_level=log_level.upper(),
             security=security,
             ready_timeout_ms=ready_timeout_ms,

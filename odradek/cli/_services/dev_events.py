@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from odradek.cli._services.dev_running import _none_running, _only, _running, port_option
+from odradek.cli._services.dev_running import clusters_on, none_running, only_cluster, port_option
 from odradek.cli._terminal.output import output_option, say
 from odradek.client.errors import CommandError
 from odradek.dev._channel import ask_supervisor
@@ -24,9 +24,9 @@ _OF_THE_REGISTRY = {"stop": ("stop_registry", "Stopped"), "start": ("start_regis
 
 def directory_of(port: int | None) -> Path:
     """That of the one running cluster. Raises CommandError."""
-    if not (clusters := _running(port)):
-        raise _none_running(port)
-    return Path(_only(clusters, "--port").directory)
+    if not (clusters := clusters_on(port)):
+        raise none_running(port)
+    return Path(only_cluster(clusters, "--port").directory)
 
 
 @click.command("broker")

@@ -30,9 +30,9 @@ port_option = click.option(
 @output_option
 def status(port: int | None) -> None:
     """Show the running dev clusters. The exit code is 1 if there is none."""
-    clusters = _running(port)
+    clusters = clusters_on(port)
     if not clusters:
-        raise _none_running(port)
+        raise none_running(port)
     heads = ["PID", "BOOTSTRAP-SERVERS", "BROKERS", "BROKERS-UP", "CONSOLE", "DETACHED", "DIRECTORY"]
     rows([*heads, "SCHEMA-REGISTRY", "REGISTRY-STATE"], [_status(each) + _registry_status(each) for each in clusters])
 
@@ -63,10 +63,10 @@ def _status(cluster: RunningCluster) -> list[object]:
 @click.option("--follow", "-f", is_flag=True, help="Print new lines until Ctrl-C, or until the cluster stops.")
 def logs(port: int | None, broker: int | None, lines: int, follow: bool) -> None:
     """Show the end of the logs of a running dev cluster."""
-    clusters = _running(port)
+    clusters = clusters_on(port)
     if not clusters:
-        raise _none_running(port)
-    cluster = _only(clusters, "--port")
+        raise none_running(port)
+    cluster = only_cluster(clusters, "--port")
     tails = {prefix: LogTail(path) for prefix, path in _log_files(cluster, broker).items()}
     for prefix, tail in tails.items():
         _print(prefix, tail.last(lines))
@@ -118,11 +118,11 @@ def stop(port: int | None, stop_all: bool, timeout_ms: int) -> None:
 
     It is not an error if no cluster is running.
     """
-    clusters = _running(port)
+    clusters = clusters_on(port)
     if not clusters:
-        note(f"{_none_running(port)}.")
+        note(f"{none_running(port)}.")
         return
-    for cluster in clusters if stop_all else [_only(clusters, "--port, or use --all")]:
+    for cluster in clusters if stop_all else [only_cluster(clusters, "--port, or use --all")]:
         if not stop_cluster(cluster, SystemClock(), timeout_ms):
             raise CommandError(
                 f"the cluster at {cluster.bootstrap} has not stopped within {timeout_ms / 1000:g} s; its process id "
@@ -131,18 +131,18 @@ def stop(port: int | None, stop_all: bool, timeout_ms: int) -> None:
         say(f"Stopped the cluster at {cluster.bootstrap}.", bootstrap_servers=cluster.bootstrap, stopped=True)
 
 
-def _running(port: int | None) -> list[RunningCluster]:
+def clusters_on(port: int | None) -> list[RunningCluster]:
     return [each for each in running_clusters() if port is None or port in each.ports]
 
 
-def _only(clusters: list[RunningCluster], remedy: str) -> RunningCluster:
+def only_cluster(clusters: list[RunningCluster], remedy: str) -> RunningCluster:
     if len(clusters) > 1:
         ports = ", ".join(str(each.ports[0]) for each in clusters)
         raise CommandError(f"dev clusters are running on the ports {ports}: choose one with {remedy}", exit_code=2)
     return clusters[0]
 
 
-def _none_running(port: int | None) -> CommandError:
+def none_running(port: int | None) -> CommandError:
     where = "" if port is None else f" on port {port}"
     failure = failure_log()
     why = "" if failure is None else f"; the last detached one failed, see {failure}"

@@ -67,28 +67,28 @@ def command(config_file: Path, override: tuple[str, ...], log_level: str | None,
 
         warn_of_unknown(override, config)
         sys.exit(run_machine(Launch(config, config_file, count, level)))
-    with _imports_for_a_broker():
+    with imports_for_a_broker():
         from odradek.broker.server_process import run_server
     sys.exit(run_server(config_file, list(override), level, content=content))
 
 
-def _run_for_supervisor(descriptor: str) -> int:
+def run_for_supervisor(descriptor: str) -> int:
     """One of the brokers of `--processes`."""
-    with _imports_for_a_broker():
+    with imports_for_a_broker():
         from odradek._processes.child import run_child
     return run_child(int(descriptor))
 
 
-def _run_for_dev(config_file: str, log_level: str, cluster: str, control: str) -> int:
+def run_for_dev(config_file: str, log_level: str, cluster: str, control: str) -> int:
     """The broker of a development cluster. It is no command, so that nobody starts it by mistake."""
-    with _imports_for_a_broker():
+    with imports_for_a_broker():
         from odradek.broker.server_process import run_server
         from odradek.dev._faults.server import DevServer
     return run_server(Path(config_file), (), log_level, partial(DevServer, Path(cluster), control))
 
 
 @contextlib.contextmanager
-def _imports_for_a_broker() -> Iterator[None]:
+def imports_for_a_broker() -> Iterator[None]:
     """Nothing that is imported is garbage: collecting among it is a twentieth of the start, and later ones skip it."""
     gc.disable()
     from odradek.broker.assembly.handlers import import_handlers

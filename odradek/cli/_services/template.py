@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import itertools
 
-from odradek.cli._services.server import _imports_for_a_broker
+from odradek.cli._services.server import imports_for_a_broker
 from odradek.dev._template.serving import serve
 from odradek.network.protocol.api import API, ApiKey
 
@@ -28,7 +28,7 @@ _VERSIONS = {
 
 def run_template(descriptor: int) -> None:
     """Returns in each server, with its arguments in `sys.argv`."""
-    with _imports_for_a_broker():
+    with imports_for_a_broker():
         for name in MODULES.split():
             importlib.import_module(name)
         _compile_codecs()

@@ -68,10 +68,10 @@ class DevServer(BrokerServer):
             self._control.sendall(b"[0, null, null]\n")
         Worker("supervisor-questions", self._answer, self.clock).start()  # runs until the process exits
 
-    def _active_faults(self) -> list[str]:
+    def active_faults(self) -> list[str]:
         return [str(rule) for rule in self._rules.rules() if rule.is_active]
 
-    def _fault_changes(self) -> dict[str, Reader]:
+    def fault_changes(self) -> dict[str, Reader]:
         from odradek.dev._faults.console import fault_changes
 
         return fault_changes(self._rules.directory)

@@ -13,7 +13,7 @@ from odradek.spark_jobs.schemas._columnar import avro_loop as loop
 from odradek.spark_jobs.schemas._columnar.cells import big_endian_integers
 from odradek.spark_jobs.schemas._columnar.program import RECORDS, UNKEPT, Build, Cells, Nodes, NoProgramError, Program
 from odradek.spark_jobs.schemas._shapes import AS_TEXT
-from odradek.spark_jobs.schemas.avro_resolution import _best_match, _field_targets
+from odradek.spark_jobs.schemas.avro_resolution import best_match, field_targets
 from odradek.spark_jobs.schemas.avro_types import NO_DEFAULT, AvroType, Field, column_type, single_type
 from odradek.spark_jobs.schemas.avro_values import Convert, ResolutionError, default_value, scalar_converter
 
@@ -53,7 +53,7 @@ class _Planner:
         if writer.kind == "union":
             return self._union(writer, reader, scope)
         is_union = reader.kind == "union"
-        match = _best_match(writer, reader.children if is_union else (reader,), siblings)
+        match = best_match(writer, reader.children if is_union else (reader,), siblings)
         if match is None or AS_TEXT in match.attributes or match.kind == "null":
             return self._nulls(loop.NULL if match and match.kind == "null" else loop.FAIL, scope, kind)
         if not is_union or single_type(reader) is not None:
@@ -121,7 +121,7 @@ class _Planner:
             return self._nulls(loop.FAIL, scope, kind)
 
     def _record(self, node: int, writer: AvroType, reader: AvroType, scope: int, kind: pa.DataType) -> Build:
-        targets, children, builds = _field_targets(writer, reader), [], {}
+        targets, children, builds = field_targets(writer, reader), [], {}
         if any(len({each.name for each in avro.fields}) < len(avro.fields) for avro in (writer, reader)):
             raise NoProgramError
         for each in writer.fields:

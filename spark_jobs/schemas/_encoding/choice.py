@@ -17,7 +17,7 @@ from odradek.schemas._admin import RefusedError, RegistryAdmin
 from odradek.schemas.errors import RegistryError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.protobuf import chosen_message, compile_schema
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF, FolderRegistry, Registry, Schema
-from odradek.spark_jobs.compat import _arrow_type
+from odradek.spark_jobs.compat import arrow_type
 from odradek.spark_jobs.schemas._carried import check_carried
 from odradek.spark_jobs.schemas._encoding.derived import derived_schema, next_schema
 from odradek.spark_jobs.schemas._encoding.derived.earlier import Earlier
@@ -219,7 +219,7 @@ def column_type(kind: Any) -> pa.DataType:
         _check(kind)
     except ValueError as error:
         raise UnsupportedSchemaError(f"the column cannot be encoded: {error}") from None
-    found = _arrow_type(kind)
+    found = arrow_type(kind)
     check_carried("the column", found)
     return found
 

@@ -25,7 +25,7 @@ from odradek.spark_jobs.schemas._encoding import pieces as p
 from odradek.spark_jobs.schemas._encoding import values as v
 from odradek.spark_jobs.schemas._encoding.pieces import Pieces
 from odradek.spark_jobs.schemas._encoding.values import Values, Write
-from odradek.spark_jobs.schemas.protobuf import _TIMESTAMP, _WRAPPERS, _is_json, _is_map
+from odradek.spark_jobs.schemas.protobuf import TIMESTAMP, WRAPPERS, is_json, is_map
 from odradek.spark_jobs.schemas.protobuf_decimal import decimal_type, is_decimal
 
 _VARINT, _FIXED64, _SIZED, _FIXED32 = 0, 1, 2, 5
@@ -71,10 +71,10 @@ def _field(field: Any, kind: pa.DataType) -> Write:
 
 
 def _repeated(field: Any, kind: pa.DataType) -> Write:
-    if not (pa.types.is_map(kind) if _is_map(field) else pa.types.is_list(kind)):
-        raise v.mismatch(kind, "a map" if _is_map(field) else "a repeated field")
+    if not (pa.types.is_map(kind) if is_map(field) else pa.types.is_list(kind)):
+        raise v.mismatch(kind, "a map" if is_map(field) else "a repeated field")
     tag = _tag(field, _SIZED)
-    if _is_map(field):
+    if is_map(field):
         writes = [*map(_tagged, field.message_type.fields, (kind.key_type, kind.item_type))]
     else:
         writes = [_single(field, kind.value_type)[1] if field.is_packed else _tagged(field, kind.value_type)]
@@ -183,11 +183,11 @@ def _enum_numbers(values: Values, enum: Any) -> Int64s:
 def _inner(field: Any, kind: pa.DataType) -> Write:
     message = field.message_type
     name = message.full_name
-    if v.is_text(kind) and _is_json(field):
+    if v.is_text(kind) and is_json(field):
         return _from_json(message)
-    if name in _WRAPPERS and not pa.types.is_struct(kind):
+    if name in WRAPPERS and not pa.types.is_struct(kind):
         return _field(message.fields[0], kind)
-    if name == _TIMESTAMP and pa.types.is_timestamp(kind) and kind.tz is not None:
+    if name == TIMESTAMP and pa.types.is_timestamp(kind) and kind.tz is not None:
         return _of_parts(message, {"seconds": pa.int64(), "nanos": pa.int64()}, _seconds_and_nanos)
     if name == _DATE and kind == pa.date32():
         return _of_parts(message, dict.fromkeys(("year", "month", "day"), pa.int64()), _calendar)

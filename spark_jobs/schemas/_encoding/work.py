@@ -21,7 +21,7 @@ from odradek.spark_jobs.schemas._encoding import values as v
 from odradek.spark_jobs.schemas._encoding.avro import avro_writer
 from odradek.spark_jobs.schemas._encoding.json_text import as_json, json_writer
 from odradek.spark_jobs.schemas._encoding.protobuf import protobuf_writer
-from odradek.spark_jobs.schemas.apply import _WHERE, DEAD_LETTER, NULL, _ColumnWork, _letters
+from odradek.spark_jobs.schemas.apply import DEAD_LETTER, NULL, ORIGIN_COLUMNS, ColumnWork, dead_letter_batch
 
 logger = logging.getLogger("spark_jobs.schemas")
 
@@ -72,7 +72,7 @@ def warn_of_nulls(call: str, mode: str, subject: str | None, part: str | None) -
 
 
 @dataclass
-class Encode(_ColumnWork):
+class Encode(ColumnWork):
     """Everything that executors need travels in it. They never call the registry."""
 
     schema: Schema
@@ -89,8 +89,12 @@ class Encode(_ColumnWork):
             found, errors = encode(self.schema, batch.column(self.column), self.message)
             yield batch, found, {row: f"cannot encode {self.column}: {text}" for row, text in errors.items()}
 
-    def _inputs(self, types: Mapping[str, str]) -> list[str]:
-        wanted = {self.column, *_WHERE * (self.mode != NULL), *("key", "value", "headers") * (self.mode == DEAD_LETTER)}
+    def inputs(self, types: Mapping[str, str]) -> list[str]:
+        wanted = {
+            self.column,
+            *ORIGIN_COLUMNS * (self.mode != NULL),
+            *("key", "value", "headers") * (self.mode == DEAD_LETTER),
+        }
         return [name for name in types if name in wanted]
 
     def _failure(self, text: str) -> Exception:
@@ -106,4 +110,6 @@ class Encode(_ColumnWork):
         if other in columns and not (v.is_text(columns[other].type) or v.is_bytes(columns[other].type)):
             columns[other] = as_json(columns[other])
         columns[failed] = as_json(columns[self.column])
-        return _letters(pa.RecordBatch.from_pydict(columns), failed, dict(enumerate(map(errors.__getitem__, rows))))
+        return dead_letter_batch(
+            pa.RecordBatch.from_pydict(columns), failed, dict(enumerate(map(errors.__getitem__, rows)))
+        )

@@ -209,7 +209,7 @@ def run_earlier_followers(site):
         return make_followers(roles, part, [each for each in changes if each.state.leader != NO_LEADER])
 
     for _, fetcher in chain(*(site.manager(each).fetchers._fetchers.values() for each in (2, 3))):
-        site.patch(fetcher, "_is_listed", None)
+        site.patch(fetcher, "is_listed", None)
     site.patch(RoleChanges, "_make_followers", with_leaders)
 
 

@@ -9,7 +9,7 @@ from odradek.controller.zk import paths
 from odradek.controller.zk._eligible import eligibility_path
 from odradek.controller.zk._registrations import REGISTRATIONS
 from odradek.controller.zk.ops import Delete, SetData
-from odradek.log.files.checkpoint import _checked_text
+from odradek.log.files.checkpoint import checked_text
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.files import File
 from tests.simulation.real.lost_data import EPOCHS, script
@@ -148,7 +148,7 @@ def an_earlier_start_deletes_no_records_that_took_its_offsets(site):
 
 def _store_start(site, number, offset, epoch):
     with site.disk(number) as (_, log):
-        log.names["recorded-log-start"] = File(_checked_text([str(offset), str(epoch)]))
+        log.names["recorded-log-start"] = File(checked_text([str(offset), str(epoch)]))
 
 
 def _reuse_deleted_offsets(site):
@@ -236,7 +236,7 @@ def an_emptied_replica_keeps_its_start_under_a_leader_of_the_same_history(site):
     site.settle(1, 2, 3)
     site.log(3).maybe_increment_log_start_offset(20, "its own retention has run first")
     site.stop(3)
-    site.patch(LeaderEndpoint, "_offsets", lambda *_: {})  # ListOffsets needs an ACL that a follower may lack
+    site.patch(LeaderEndpoint, "list_offsets", lambda *_: {})  # ListOffsets needs an ACL that a follower may lack
     site.start(3)
     site.settle(1, 2, 3)
     if site.log(3).log_start_offset != 20:

@@ -51,8 +51,8 @@ class FullDisks:
             cluster.patch(module, "sync_file_system", lambda _: None)
         cluster.patch(Preallocations, "measure", lambda _: 0)
         cluster.patch(os, "statvfs", self._statvfs)
-        append = Partition._append_run
-        cluster.patch(Partition, "_append_run", lambda partition, run: self._append(append, partition, run))
+        append = Partition.append_run
+        cluster.patch(Partition, "append_run", lambda partition, run: self._append(append, partition, run))
         self._before(Reporter, "hand_over", self._on_handovers)
 
     def _before(self, owner, name, look):

@@ -15,7 +15,7 @@ from odradek.broker.replication.follower._truncation import Truncation
 from odradek.controller import _ballots
 from odradek.controller._eligibility import Ballot
 from odradek.controller.zk import topics
-from odradek.controller.zk.payloads import _Eligibility
+from odradek.controller.zk.payloads import Eligibility
 from odradek.log._directory.admission import GO, RULES, Use
 from odradek.log.management import loader
 from odradek.log.partition import _cuts
@@ -114,7 +114,7 @@ def a_leader_commits_without_the_eligible_replicas(patch):
 
 @mutation(Invariant.CLEAN_ELECTION, another_controllers_write_voids_the_eligible_replicas)
 def eligible_replicas_are_never_void(patch):
-    patch.setattr(topics, "decode_eligibility", lambda data, state: _Eligibility((3,), is_stored=True))
+    patch.setattr(topics, "decode_eligibility", lambda data, state: Eligibility((3,), is_stored=True))
 
 
 @mutation(Invariant.ISR_PROPOSED, a_leader_whose_directory_has_failed_keeps_its_isr)
@@ -149,7 +149,7 @@ def unclean_elections_are_not_stored(patch):
 
 @mutation(Invariant.DURABILITY, a_leader_without_its_first_segment_deletes_nothing_and_yields)
 def any_log_start_counts_as_recorded(patch):
-    patch.setattr(loader, "_read_recorded_start", lambda directory: (8, 0))
+    patch.setattr(loader, "read_recorded_start", lambda directory: (8, 0))
 
 
 @mutation(Invariant.OWNED_START, a_recorded_start_outlasts_the_checkpoint)
@@ -159,7 +159,7 @@ def a_second_writer_changes_the_start(patch):
 
 @mutation(Invariant.DURABILITY, a_recorded_start_outlasts_the_checkpoint)
 def no_log_start_is_recorded(patch):
-    patch.setattr(loader, "_read_recorded_start", lambda directory: (0, -1))
+    patch.setattr(loader, "read_recorded_start", lambda directory: (0, -1))
 
 
 @mutation(Invariant.DURABILITY, a_replica_without_its_first_segment_fetches_it_again)
@@ -170,7 +170,7 @@ def missing_first_segments_stay_missing(patch):
 @mutation(Invariant.DURABILITY, a_leader_without_its_first_segment_deletes_nothing_and_yields)
 def a_leader_without_its_first_segment_leads_on(patch):
     for module in (changes, replica_manager):
-        patch.setattr(module, "_check_front", lambda partition: None)
+        patch.setattr(module, "check_front", lambda partition: None)
 
 
 @mutation(Invariant.KEPT_COPIES, a_follower_behind_an_unrecorded_start_keeps_its_records)
@@ -193,8 +193,8 @@ def only_the_ends_of_logs_are_compared(patch):
 
 @mutation(Invariant.DURABILITY, lost_leader_epochs_are_rebuilt)
 def the_file_of_leader_epochs_is_believed(patch):
-    patch.setattr(loader, "_restore_epochs", lambda epochs, segments, start, end: None)
-    patch.setattr(loader, "_correct_epochs", lambda epochs, segments, start, flushed, end: False)
+    patch.setattr(loader, "restore_epochs", lambda epochs, segments, start, end: None)
+    patch.setattr(loader, "correct_epochs", lambda epochs, segments, start, flushed, end: False)
 
 
 @mutation(Invariant.KEPT_COPIES, an_unclean_election_deletes_nothing_above_a_stale_high_watermark)

@@ -29,7 +29,7 @@ def install_event_loop(patch: Callable[[Any, str, Any], None]) -> None:
     patch(processor, "WakeUp", Readable)
     patch(processor, "ResponseWriter", _TappedWriter)
     patch(response_writer, "get_ident", THREADING.get_ident)
-    patch(response_writer, "_has_hung_up", lambda end: end.link.broken)
+    patch(response_writer, "has_hung_up", lambda end: end.link.broken)
 
 
 def _ignore(*_: object) -> None: ...

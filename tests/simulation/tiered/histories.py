@@ -14,7 +14,7 @@ from odradek.log._remote.layout import Place
 from odradek.log._remote.manifest import Manifest
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.record import ControlType, _marker_of
+from odradek.log.records.record import ControlType, marker_of
 from tests.support.batches import iter_batches
 
 
@@ -41,7 +41,7 @@ class Node:
 
     @property
     def is_abort(self) -> bool:
-        return self.batch.is_control and _marker_of(self.batch)[0].control_type == ControlType.ABORT
+        return self.batch.is_control and marker_of(self.batch)[0].control_type == ControlType.ABORT
 
     @property
     def is_transactional_data(self) -> bool:

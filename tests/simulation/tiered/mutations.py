@@ -133,7 +133,7 @@ def a_commit_without_a_response_counts_as_failed(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.JUSTIFIED_START)
 def a_restart_takes_the_local_start_for_the_log_start(patch: Patch) -> None:
-    patch.setattr(loader, "_read_start", lambda directory: min(segment_bases(file_names(directory)), default=None))
+    patch.setattr(loader, "read_start", lambda directory: min(segment_bases(file_names(directory)), default=None))
 
 
 @MUTATIONS.add(Invariant.JUSTIFIED_START)

@@ -32,7 +32,7 @@ class Counting(RowByRow):
 
     def __init__(self, decoder):
         super().__init__(decoder)
-        self._program, self.left = decoder._program, 0
+        self.program, self.left = decoder.program, 0
 
         def read(writer, payload):
             self.left += 1
@@ -43,10 +43,10 @@ class Counting(RowByRow):
 
 def agreed(work, values):
     """Assert that both decoders give the same values and reasons. Returns counts of what happened to the records."""
-    decoder = Counting(work._decoder())
+    decoder = Counting(work.new_decoder())
     column = pa.array([b"before the slice", *values], pa.binary())[1:]
     found, reasons = work.decode(decoder, column)
-    expected, expected_reasons = work.decode(RowByRow(work._decoder()), column)
+    expected, expected_reasons = work.decode(RowByRow(work.new_decoder()), column)
     found.validate(full=True)
     assert found.type == expected.type
     is_ordered = work.reader.kind != protobuf.KIND  # its parser keeps no order of a map's entries
@@ -85,7 +85,7 @@ def compare(name, seed):
     for number, schema in schemas.items():
         work = Decode(registry, schema, None, "value", "value", NULL, None)
         try:
-            shape = work._decoder().shape()
+            shape = work.new_decoder().shape()
         except UnsupportedSchemaError:
             continue
         counts += agreed(work, mixed)

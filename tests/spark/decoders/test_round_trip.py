@@ -17,7 +17,7 @@ from tests.spark.decoders.compare import FORMATS, RowByRow, _exact
 def decoded(schema, column):
     """By the row decoders, which are fastavro, Protobuf's own parser and Python's json."""
     work = Decode(FolderRegistry({schema.id: schema}, {}, schema.text), schema, None, "value", "value", NULL, None)
-    return work.decode(RowByRow(work._decoder()), column)
+    return work.decode(RowByRow(work.new_decoder()), column)
 
 
 @pytest.mark.parametrize(

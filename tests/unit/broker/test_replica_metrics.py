@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from odradek.broker.metrics import MetricsRegistry
-from odradek.broker.replication.metrics import ReplicaMetrics, _Widths
+from odradek.broker.replication.metrics import ReaderWidths, ReplicaMetrics
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
@@ -30,7 +30,7 @@ def _metrics() -> tuple[MetricsRegistry, ReplicaMetrics]:
     metrics.append_failed("a", ErrorCode.INVALID_RECORD, 40)
     metrics.append_failed("a", ErrorCode.MESSAGE_TOO_LARGE, 70)  # is rejected, which is no failure
     metrics.append_failed("a", ErrorCode.CORRUPT_MESSAGE, 40)
-    metrics.all_read(_Widths({"a": 1}), 1)
+    metrics.all_read(ReaderWidths({"a": 1}), 1)
     metrics.sent("a", 50)
     metrics.appended("b", 1000, 1)
     return registry, metrics
@@ -64,7 +64,7 @@ def test_a_topic_that_is_not_here_is_counted_among_all_alone() -> None:
     metrics.remove_topic("a")
     before = len(registry)
     for name in ("a", *(f"never-{number}" for number in range(100))):
-        metrics.all_read(_Widths({name: 1}), 1)
+        metrics.all_read(ReaderWidths({name: 1}), 1)
         metrics.append_failed(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 10)
         metrics.topic(name).failed_fetch.mark()
         metrics.produce_expired_for(TopicPartition(name, 0)).mark()

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.broker.topics.topic_admin import _CreationRetries
+from odradek.broker.topics.topic_admin import CreationRetries
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicResult
@@ -57,7 +57,7 @@ def test_only_blocked_topics_are_retried_and_the_wait_ends_before_the_timeout():
         return CreatableTopicResult(name=topic.name, error_code=ErrorCode.NONE if is_free else EXISTS)
 
     topics = [CreatableTopic(name=name) for name in ("new", "taken", "slow", "stuck")]
-    retries = _CreationRetries(lambda name: name != "taken", scheduler, clock)
+    retries = CreationRetries(lambda name: name != "taken", scheduler, clock)
     retries.run(topics, create, 10_000, lambda *response: responses.append(response))
     for _ in range(1_000):
         clock.advance(10)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.replication.metrics import _Widths
+from odradek.broker.replication.metrics import ReaderWidths
 from odradek.broker.replication.partitions import OFFLINE, Partitions
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -115,7 +115,7 @@ def test_nothing_is_kept_of_a_topic_that_is_deleted(broker: LeadingBroker) -> No
     broker.append()
     broker.delete()
     assert broker.answer() is not ErrorCode.NONE
-    manager.metrics.all_read(_Widths({"t": 1}), 1)
+    manager.metrics.all_read(ReaderWidths({"t": 1}), 1)
     manager.metrics.flush()
     assert len(broker.metrics) == before
     for quota in (manager.traffic.throttles.leader, manager.traffic.throttles.follower):

@@ -211,6 +211,6 @@ def test_what_keeps_a_monitor_from_looking_is_unknown(
 @pytest.mark.parametrize("may_share", [False, True])
 def test_siblings_alone_are_under_min_isr(may_share):
     found, tp = picture(partition(0, 0, [1001, 1, 2, 0], [0, 1001]), brokers=(0, 1001)), TopicPartition("t", 0)
-    found._running = {tp: Ongoing([1001, 1, 2, 0], adding=[1001], removing=[0])}
-    found._machines.supervised = dict.fromkeys((0, 1001), Machine(brokers=[0, 1001], may_share=may_share))
+    found.ongoing = {tp: Ongoing([1001, 1, 2, 0], adding=[1001], removing=[0])}
+    found.machines.supervised = dict.fromkeys((0, 1001), Machine(brokers=[0, 1001], may_share=may_share))
     assert found.under_min_isr == ([] if may_share else [tp])

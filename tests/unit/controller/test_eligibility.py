@@ -7,10 +7,10 @@ from random import Random
 import pytest
 
 from odradek.controller._eligibility import BRIEF_WAIT_MS, Ballot, with_eligibility
-from odradek.controller.leader_election_rules import _elect_by_reports
+from odradek.controller.leader_election_rules import elect_by_reports
 from odradek.controller.zk._eligible import decode_eligibility, encode_eligibility
 from odradek.controller.zk._registrations import LogEnd
-from odradek.controller.zk.payloads import PartitionState, _Eligibility
+from odradek.controller.zk.payloads import Eligibility, PartitionState
 from odradek.network.protocol._replica_tags import Doubt, EpochStart, Report
 from tests import sized
 
@@ -18,7 +18,7 @@ REPLICAS = (1, 2, 3)
 
 
 def state(leader, isr, eligible=(), unclean_epoch=-1):
-    return PartitionState(leader, 7, isr, 1, _eligibility=_Eligibility(eligible, unclean_epoch))
+    return PartitionState(leader, 7, isr, 1, _eligibility=Eligibility(eligible, unclean_epoch))
 
 
 def log(end, doubt=Doubt.UNSURE, epoch=1, **more):
@@ -105,11 +105,11 @@ AHEAD = {"acknowledged": {1: LogEnd(2, 50)}}
 
 def elected_after(isr, eligible, reports, min_isr=2, silent=(), unclean=False, restored=False, **more):
     """The leader and the time that it waits; None if there is none without another replica."""
-    now = replace(state(-1, isr), _eligibility=_Eligibility(eligible, is_restored=restored))
+    now = replace(state(-1, isr), _eligibility=Eligibility(eligible, is_restored=restored))
     for ms in (0, BRIEF_WAIT_MS - 1, BRIEF_WAIT_MS, LONG_MS - 1, LONG_MS, 100 * LONG_MS):
         timing = {"ages_ms": dict.fromkeys(REPLICAS, ms), "open_ms": ms, "long_wait_ms": LONG_MS}
         ballot = Ballot(REPLICAS, now, {*reports, *silent}, reports, min_isr, **timing, **more)
-        election = _elect_by_reports(ballot, unclean_allowed=unclean, is_forced=False, record_recovery=True)
+        election = elect_by_reports(ballot, unclean_allowed=unclean, is_forced=False, record_recovery=True)
         if election.state is not None:
             return election.state.leader, ms
     return None
@@ -157,7 +157,7 @@ def test_waits(isr, eligible, reports, more, expected):
 
 
 def test_no_replica_of_a_restored_isr_becomes_eligible():
-    restored = replace(state(-1, (1, 2)), _eligibility=_Eligibility(is_restored=True))
+    restored = replace(state(-1, (1, 2)), _eligibility=Eligibility(is_restored=True))
     assert with_eligibility(restored, state(-1, (2,)), REPLICAS, 2).eligibility == restored.eligibility
     assert with_eligibility(restored, state(3, (3,)), REPLICAS, 2).eligibility.is_empty
     assert decode_eligibility(encode_eligibility(restored), restored).is_restored
@@ -166,7 +166,7 @@ def test_no_replica_of_a_restored_isr_becomes_eligible():
 def test_a_restore_that_release_0_5_has_recorded_is_read():
     stored = b'{"version":1,"leader_epoch":1004,"partition_epoch":7,"eligible":[],"unclean_epoch":-1,"restored":true}'
     voided = replace(state(-1, (1, 2)), leader_epoch=1004, partition_epoch=7)
-    assert decode_eligibility(stored, voided) == _Eligibility(is_stored=True, is_restored=True)
+    assert decode_eligibility(stored, voided) == Eligibility(is_stored=True, is_restored=True)
 
 
 def history(rng):
@@ -204,10 +204,10 @@ def test_whoever_returns_first_the_leader_has_every_committed_record(seed):
 def test_stored_eligibility_holds_for_one_write_of_the_state(change):
     stored = state(1, (1,), (2, 3), unclean_epoch=5)
     data = encode_eligibility(stored)
-    assert decode_eligibility(data, stored) == _Eligibility((2, 3), 5, is_stored=True)
-    assert decode_eligibility(data, replace(stored, **change)) == _Eligibility(is_stored=True)
+    assert decode_eligibility(data, stored) == Eligibility((2, 3), 5, is_stored=True)
+    assert decode_eligibility(data, replace(stored, **change)) == Eligibility(is_stored=True)
 
 
 @pytest.mark.parametrize("data", [None, b"", b"[]", b'{"leader_epoch":7,"partition_epoch":0,"eligible":"2"}'])
 def test_unreadable_eligibility_names_no_replica(data):
-    assert decode_eligibility(data, state(1, (1,))) == _Eligibility(is_stored=True)
+    assert decode_eligibility(data, state(1, (1,))) == Eligibility(is_stored=True)

@@ -11,7 +11,7 @@ from odradek.controller.zk._log_starts import LogStart, read_starts, start_path,
 from odradek.controller.zk._restore_mark import RESTORE_MARK, try_mark
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import Code, Create, GetData, Response
-from odradek.controller.zk.payloads import PartitionState, _Eligibility
+from odradek.controller.zk.payloads import Eligibility, PartitionState
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import History, Report
 from odradek.timer.clock import SystemClock
@@ -77,7 +77,7 @@ def test_a_refused_start_holds_up_no_other(zk, monkeypatch, caplog, refused):
 
 
 def test_all_that_an_election_stores_is_read_again():
-    stored = _Eligibility((3,), 2, is_stored=True, is_restored=True, is_declared=True, forked_epoch=4, deleted=(1, 30))
+    stored = Eligibility((3,), 2, is_stored=True, is_restored=True, is_declared=True, forked_epoch=4, deleted=(1, 30))
     assert decode_eligibility(encode_eligibility(replace(STATE, _eligibility=stored)), STATE) == stored
 
 
@@ -85,9 +85,9 @@ def test_a_missed_start_lasts_for_one_state_and_a_fork_until_all_replicas_are_in
     waiting = voided(STATE, 4, is_declared=True)
     chosen = replace(STATE, isr=(1,), _eligibility=replace(waiting.eligibility, forked_epoch=9, deleted=(1, 30)))
     elected = with_eligibility(waiting, chosen, REPLICAS, 1)
-    assert elected.eligibility == _Eligibility(forked_epoch=9, deleted=(1, 30))
+    assert elected.eligibility == Eligibility(forked_epoch=9, deleted=(1, 30))
     grown = with_eligibility(elected, replace(elected, isr=(1, 2)), REPLICAS, 1)
-    assert grown.eligibility == _Eligibility(forked_epoch=9)
+    assert grown.eligibility == Eligibility(forked_epoch=9)
     assert with_eligibility(grown, replace(grown, isr=REPLICAS), REPLICAS, 1).eligibility.is_empty
 
 

@@ -189,13 +189,13 @@ def test_markers_share_a_write_up_to_an_abort_and_leave_what_they_leave_one_by_o
 @pytest.mark.parametrize("seed", range(4))
 def test_a_transaction_that_continues_its_sequence_opens_as_after_all_checks(tmp_path, monkeypatch, seed):
     random, logs = Random(seed), [Harness(tmp_path / name, CONFIGS[0]).open() for name in ("checked", "quick")]
-    real, opened = ProducerStateManager._opening_entry, []
+    real, opened = ProducerStateManager.opening_entry, []
 
     def only_of_the_second(producers, *arguments):
         opened.append(real(producers, *arguments) if producers is logs[1].producers else None)
         return opened[-1]
 
-    monkeypatch.setattr(ProducerStateManager, "_opening_entry", only_of_the_second)
+    monkeypatch.setattr(ProducerStateManager, "opening_entry", only_of_the_second)
 
     def draw(producer):
         entry = logs[0].producers.last_entry(producer)

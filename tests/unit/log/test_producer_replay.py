@@ -33,5 +33,5 @@ def test_any_range_gives_the_same_state_also_with_damage(tmp_path, monkeypatch, 
         path.write_bytes(data)
         start, end = sorted(rng.sample(offsets, 2))
         found = state(_producer_replay._batches_to_replay(segment, start, end))
-        assert found == state(_producer_replay._intact_batches(segment, start, end))
+        assert found == state(_producer_replay.batches_past_damage(segment, start, end))
     log.close()

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.log._directory.log_dir import LogDir
 from odradek.log.background import DELAY_MS
-from odradek.log.files.checkpoint import _read_recorded_start, _write_recorded_start
+from odradek.log.files.checkpoint import read_recorded_start, write_recorded_start
 from odradek.log.partition import _cuts, durability
 from odradek.log.partition._damage import stored_from
 from odradek.log.partition._start.events import Moved
@@ -16,7 +16,7 @@ from tests.unit.log.test_cuts import END, RECORDS, filled, killed_after_each_dis
 
 def opened(harness, **options):
     """As a broker opens it."""
-    harness.env._records_starts = True
+    harness.env.records_starts = True
     log = harness.open(**options)
     log.update_high_watermark(log.log_end_offset)
     return log
@@ -82,12 +82,12 @@ def test_a_record_with_any_byte_changed_is_ignored_and_reported(tmp_path):
 def test_a_cut_below_the_recorded_start_lowers_it(tmp_path, cut, offset):
     harness = trimmed(tmp_path, 8)
     cut(opened(harness), offset)
-    assert opened(harness, clean=False)._stored_start == offset
+    assert opened(harness, clean=False).start_on_disk == offset
 
 
 def test_a_record_is_void_once_another_release_has_rewritten_the_log_below_it(tmp_path):
     harness = trimmed(tmp_path, 8)
-    harness.env._records_starts = False
+    harness.env.records_starts = False
     log = harness.open()
     _cuts.start_over(log, 0)
     append(log, *[b"new"] * 10, epoch=9)
@@ -129,7 +129,7 @@ def test_purges_on_a_slow_disk_queue_one_write_of_each_file(tmp_path, monkeypatc
     assert len(queued) == 2
     for work in queued:
         work()
-    assert _read_recorded_start(log.directory) == (END - 1, 3)
+    assert read_recorded_start(log.directory) == (END - 1, 3)
     assert files_of(harness)["leader-epoch-checkpoint"] == b"0\n1\n3 %d\n" % (END - 1)
 
 
@@ -143,7 +143,7 @@ def test_a_purge_during_a_write_is_stored_by_the_next_one(tmp_path, monkeypatch)
             purge(log, 4)
             purge(log, 6)
 
-    monkeypatch.setattr(durability, "_write_recorded_start", write)
+    monkeypatch.setattr(durability, "write_recorded_start", write)
     purge(log, 2)
     for _ in range(4):
         harness.tick(DELAY_MS)
@@ -174,7 +174,7 @@ def test_a_power_cut_that_ends_the_log_below_its_start_keeps_the_deletion_of_who
 @pytest.mark.parametrize("start", [0, 8])
 def test_a_stale_start_beyond_the_end_deletes_nothing_even_if_the_load_is_killed(tmp_path, start, epoch):
     harness = trimmed(tmp_path / "log", start)
-    _write_recorded_start(str(harness.partition_dir), END + 2, epoch)
+    write_recorded_start(str(harness.partition_dir), END + 2, epoch)
 
     _, copies = killed_after_each_disk_call(harness, lambda: opened(harness, log_start_offset=start).close_handles())
 
@@ -193,7 +193,7 @@ def test_a_start_keeps_its_epoch_if_the_log_forgets_it_before_the_write(tmp_path
     purge(log, END)
     _cuts.cut_tail(log, END)
     log.store_start()
-    assert (log.latest_epoch, _read_recorded_start(log.directory)) == (None, (END, 3))
+    assert (log.latest_epoch, read_recorded_start(log.directory)) == (None, (END, 3))
 
 
 def test_the_copy_of_an_emptied_log_stores_the_epoch_of_its_start(tmp_path):
@@ -203,14 +203,14 @@ def test_the_copy_of_an_emptied_log_stores_the_epoch_of_its_start(tmp_path):
     copy.store_start()
     copy.change_start(Moved(source.start))
     copy.store_start()
-    assert _read_recorded_start(copy.directory) == (END, 3)
+    assert read_recorded_start(copy.directory) == (END, 3)
 
 
 @pytest.mark.parametrize("has_epochs", [False, True])
 def test_a_start_beyond_the_end_deletes_no_records_of_a_later_epoch(tmp_path, has_epochs):
     harness = filled(tmp_path)
-    _write_recorded_start(str(harness.partition_dir), END + 10, 2)
+    write_recorded_start(str(harness.partition_dir), END + 10, 2)
     if not has_epochs:
         (harness.partition_dir / "leader-epoch-checkpoint").unlink()
     log = opened(harness)
-    assert (delete_old_segments(log), contents(log), _read_recorded_start(log.directory)[0]) == (0, RECORDS, 0)
+    assert (delete_old_segments(log), contents(log), read_recorded_start(log.directory)[0]) == (0, RECORDS, 0)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.log.files.checkpoint import _write_recorded_start
+from odradek.log.files.checkpoint import write_recorded_start
 from odradek.log.management._set_aside import copy_set_aside, has_same_set_aside, remove_set_aside
 from odradek.log.partition import _cuts
 from odradek.log.partition._damage import seal_segment, stored_from
@@ -168,7 +168,7 @@ def test_a_kill_at_any_step_of_recording_a_start_never_takes_a_loss_for_a_deleti
 def test_a_start_that_an_earlier_release_has_moved_further_is_a_deletion(tmp_path):
     parked = Parked(tmp_path)
     parked.harness.stop(parked.log)
-    _write_recorded_start(str(parked.harness.partition_dir), 18, 3)
+    write_recorded_start(str(parked.harness.partition_dir), 18, 3)
     parked.put_back()
     log = opened(parked.harness)
     assert (log.deleted_below, delete_old_segments(log), set_aside(parked.harness)) == (18, 3, {})

@@ -77,7 +77,7 @@ def test_a_recovery_does_not_write_parse_or_sort_for_each_abort(tmp_path, monkey
                 (os, "open"),
                 (unstable_transactions, "sorted"),
                 (_stored_batches, "apply_checked"),
-                (_stored_batches, "_marker_of"),
+                (_stored_batches, "marker_of"),
             ):
                 counted.append(Mock(wraps=getattr(owner, name)))
                 patch.setattr(owner, name, counted[-1])

@@ -25,7 +25,7 @@ class Log(dict):
             self["_delta_log/_last_checkpoint"] = pointer
         self.opened = 0
 
-    def _line_with(self, name, text):
+    def line_with(self, name, text):
         self.opened += 1
         return next((line for line in self[name].splitlines() if text in line), None)
 

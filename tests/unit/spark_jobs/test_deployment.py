@@ -119,11 +119,11 @@ def test_the_master_is_chosen_as_spark_does(monkeypatch):
 
 LOGIN = """
 import os
-from odradek.spark_jobs._settings.connection import _resolved_security, client_security_of
+from odradek.spark_jobs._settings.connection import resolved_security, client_security_of
 os.chdir("/")
 given = {"kafka.security.protocol": "SASL_PLAINTEXT", "kafka.sasl.mechanism": "PLAIN"}
 print(client_security_of(given).properties)
-print(dict(_resolved_security(client_security_of(given)).properties).get("sasl.jaas.config"))
+print(dict(resolved_security(client_security_of(given)).properties).get("sasl.jaas.config"))
 """
 
 

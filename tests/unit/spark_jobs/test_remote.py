@@ -18,7 +18,7 @@ from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.store import Damaged, StoreError
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs import fetcher
-from odradek.spark_jobs._driver.session import _unsplit
+from odradek.spark_jobs._driver.session import unsplit
 from odradek.spark_jobs._offsets.planning import Range
 from odradek.spark_jobs._reading.batch import OdradekReader
 from odradek.spark_jobs._reading.tasks import RangePartition, fetch_rows, tasks
@@ -337,8 +337,8 @@ class TestSplitting:
         assert self.borders(0, 100, 1) == [0, 25, 50, 75, 100]
 
     def test_jobs_that_need_order_do_not_split(self):
-        assert read_options(**_unsplit(STORE)).store.split_bytes == 0
-        assert _unsplit(BASE) == BASE
+        assert read_options(**unsplit(STORE)).store.split_bytes == 0
+        assert unsplit(BASE) == BASE
 
 
 class TestOptions:

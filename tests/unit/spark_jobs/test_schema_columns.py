@@ -30,7 +30,7 @@ def work_for(*schemas):
 
 
 def for_table(work):
-    columns = place(Column("record", holds=frozenset()), work._decoder().shape(), lambda _: False)[0]
+    columns = place(Column("record", holds=frozenset()), work.new_decoder().shape(), lambda _: False)[0]
     return DecodeForTable(**vars(work), columns=columns.unused())
 
 

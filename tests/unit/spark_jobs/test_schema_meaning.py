@@ -36,7 +36,7 @@ def test_json_text_keeps_every_digit(way, for_table):
         work = DecodeForTable(**vars(work), columns=grown(Layout(SimpleNamespace(schema=[]), None), work))
     texts = [LONG, f'{{"é": [{LONG}, 0.1, null]}}', "1e-400", "1e-99999999999999999999", "-0.0"]
     payloads = [*(f'{{"x": {each}, "n": {LONG}}}' for each in texts), '{"i": 1.00000000000000000001}']
-    found, errors = work.decode(way(work._decoder()), pa.array([frame_head(1) + each.encode() for each in payloads]))
+    found, errors = work.decode(way(work.new_decoder()), pa.array([frame_head(1) + each.encode() for each in payloads]))
     assert found.to_pylist() == [*({"x": each, "n": float(LONG), "i": None} for each in texts), None]
     assert "is not an integer" in errors[len(texts)]
 
@@ -58,7 +58,9 @@ def test_json_text_keeps_every_digit(way, for_table):
 def test_only_the_protobuf_records_whose_values_would_change_are_refused(way, writer, reader, kept, refused, reason):
     texts = (f'syntax = "proto3"; message M {{ {body} }}' for body in (reader, writer))
     work = reading(*(Schema(number, PROTOBUF, text) for number, text in enumerate(texts)))
-    _, errors = work.decode(way(work._decoder()), pa.array([frame_head(1) + b"\0" + each for each in (kept, refused)]))
+    _, errors = work.decode(
+        way(work.new_decoder()), pa.array([frame_head(1) + b"\0" + each for each in (kept, refused)])
+    )
     assert list(errors) == [1]
     assert reason in errors[1]
 
@@ -67,7 +69,7 @@ def test_only_the_protobuf_records_whose_values_would_change_are_refused(way, wr
 def test_a_string_is_not_read_as_a_decimal(way):
     price = {"type": "bytes", "logicalType": "decimal", "precision": 20, "scale": 2}
     work = reading(record(AVRO, price), Schema(9, AVRO, record(AVRO, "string").text))
-    _, errors = work.decode(way(work._decoder()), pa.array([frame_head(9) + b"\x0a12.50"]))
+    _, errors = work.decode(way(work.new_decoder()), pa.array([frame_head(9) + b"\x0a12.50"]))
     assert "string cannot be read as decimal" in errors[0]
 
 
@@ -76,7 +78,7 @@ def test_a_json_version_is_compiled_only_for_a_record_that_needs_it(monkeypatch)
     monkeypatch.setattr(fastjsonschema, "compile", lambda each, **more: compiled.append(each) or compile_(each, **more))
     work = reading(*(Schema(n, JSON, json.dumps({"properties": {f"v{n}": {"type": "array"}}})) for n in range(20)))
     records = pa.array([frame_head(n) + b'{"v7": 1}' for n in range(20)])
-    assert (list(work.decode(work._decoder(), records)[1]), len(compiled)) == ([7], 1)
+    assert (list(work.decode(work.new_decoder(), records)[1]), len(compiled)) == ([7], 1)
 
 
 def test_an_undeclared_property_is_written_with_one_warning(caplog):

@@ -39,7 +39,7 @@ def read(writer, reader, payloads, **more):
     work = Decode(registry, reader._replace(id=2), None, "value", "value", NULL, None, **more)
     values = [frame_head(1) + each for each in payloads]
     agreed(work, values)
-    found, errors = work.decode(work._decoder(), pa.array(values))
+    found, errors = work.decode(work.new_decoder(), pa.array(values))
     return [errors.get(row, each) for row, each in enumerate(found.to_pylist())]
 
 
@@ -163,7 +163,7 @@ def test_a_column_is_matched_at_once(monkeypatch):
     monkeypatch.delattr(_json_costs.LinearPattern, "search")
     schema = record(JSON, {"type": "string", "pattern": "^(?!b)[a-z]+$", "maxLength": 3})
     work = Decode(FolderRegistry({1: schema}, {}, schema.text), schema, None, "value", "value", NULL, None)
-    found, errors = work.decode(work._decoder(), pa.array([frame_head(1) + b'{"x": "abc"}']))
+    found, errors = work.decode(work.new_decoder(), pa.array([frame_head(1) + b'{"x": "abc"}']))
     assert (found.to_pylist(), errors) == ([{"x": "abc"}], {})
 
 
@@ -174,7 +174,7 @@ def test_records_with_different_faults_need_one_more_run(monkeypatch):
     schema = Schema(1, JSON, json.dumps({"properties": {name: {"type": "integer", "minimum": 0} for name in names}}))
     work = Decode(FolderRegistry({1: schema}, {}, "faults"), schema, None, "value", "value", NULL, None)
     values = [frame_head(1) + json.dumps({name: -1}).encode() for name in [*names, "good"]]
-    assert (len(work.decode(work._decoder(), pa.array(values))[1]), len(runs)) == (20, 2)
+    assert (len(work.decode(work.new_decoder(), pa.array(values))[1]), len(runs)) == (20, 2)
 
 
 def test_many_unknown_ids_need_few_requests(monkeypatch):
@@ -186,9 +186,9 @@ def test_many_unknown_ids_need_few_requests(monkeypatch):
             raise UnknownSchemaError(path)
         return {"schema": schema.text, "maxId": 50}
 
-    monkeypatch.setattr(HttpRegistry, "_get", get)
+    monkeypatch.setattr(HttpRegistry, "get", get)
     work = Decode(HttpRegistry("http://unknown-ids.invalid"), schema, None, "value", "value", NULL, None)
-    found, errors = work.decode(work._decoder(), pa.array([frame_head(n) + b"\2" for n in range(1, 2001)]))
+    found, errors = work.decode(work.new_decoder(), pa.array([frame_head(n) + b"\2" for n in range(1, 2001)]))
     assert (len(errors), found[49].as_py(), len(paths)) == (1998, {"x": 1}, 50)
 
 
@@ -201,9 +201,9 @@ def test_the_highest_id_is_requested_with_the_readers_id(monkeypatch):
             raise UnknownSchemaError(path)
         return {"schema": schema.text, "maxId": 7}
 
-    monkeypatch.setattr(HttpRegistry, "_get", get)
+    monkeypatch.setattr(HttpRegistry, "get", get)
     work = Decode(HttpRegistry("http://one-schema.invalid"), schema, None, "value", "value", NULL, None)
-    _, errors = work.decode(work._decoder(), pa.array([frame_head(n) + b"\2" for n in range(7, 2008)]))
+    _, errors = work.decode(work.new_decoder(), pa.array([frame_head(n) + b"\2" for n in range(7, 2008)]))
     assert (len(errors), len(paths)) == (2000, 9)
 
 
@@ -211,9 +211,9 @@ def test_unknown_ids_fail_only_their_records_if_the_highest_id_is_denied(monkeyp
     def get(_, path):
         raise RegistryError("HTTP 403") if "fetchMaxId" in path else UnknownSchemaError(path)
 
-    monkeypatch.setattr(HttpRegistry, "_get", get)
+    monkeypatch.setattr(HttpRegistry, "get", get)
     work = Decode(HttpRegistry("http://denied.invalid"), record(AVRO, "int"), None, "value", "value", NULL, None)
-    _, errors = work.decode(work._decoder(), pa.array([frame_head(n) + b"\2" for n in range(100, 120)]))
+    _, errors = work.decode(work.new_decoder(), pa.array([frame_head(n) + b"\2" for n in range(100, 120)]))
     assert len(errors) == 20
 
 
@@ -252,7 +252,7 @@ def test_unsigned_integers_as_decimals_and_the_warning_for_their_sibling():
     columns = place(columns, make_decoder("", schema, None, True).shape(), lambda _: False)[0].unused()
     given = FolderRegistry({1: schema}, {}, "unsigned"), schema, None, "value", "value", NULL, None
     work = DecodeForTable(*given, has_decimal_integers=True, columns=columns)
-    rows, _ = work.decode(work._decoder(), pa.array([frame_head(1) + each for each in payloads]))
+    rows, _ = work.decode(work.new_decoder(), pa.array([frame_head(1) + each for each in payloads]))
     assert rows.to_pylist() == [{"x": -1, "x__decimal": None}, {"x": None, "x__decimal": 2**64 - 1}]
     (warning,) = split_columns(columns)
     assert "coalesce(x__decimal, x)" in warning

@@ -81,7 +81,7 @@ def server(answers: Answers, monkeypatch: pytest.MonkeyPatch) -> Iterator[Thread
             pass
 
     monkeypatch.setattr(registry_module, "_BACKOFF_MS", 1)
-    registry_module._known.cache_clear()  # a port may be used again
+    registry_module.known_schemas.cache_clear()  # a port may be used again
     monkeypatch.setattr(contact, "_reached", set())
     made = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     thread = threading.Thread(target=made.serve_forever, args=(0.01,), daemon=True)

@@ -15,7 +15,7 @@ from odradek.spark_jobs.jobs import JOBS
 from odradek.spark_jobs.jobs.sizing import (
     SETTING,
     TASK_BYTES,
-    _fit_batches,
+    fit_batches,
     fit_shuffle,
     local_bytes,
     shuffle_partitions,
@@ -35,7 +35,7 @@ from odradek.spark_jobs.jobs.sizing import (
 def test_a_local_master_takes_a_backlog_in_steps(master, given, expected):
     options = ReadOptions.parse({"kafka.bootstrap.servers": "127.0.0.1:1", "subscribe": "t", **given}, streaming=True)
     spark = SimpleNamespace(sparkContext=SimpleNamespace(master=master))
-    assert _fit_batches(spark, options).max_offsets_per_trigger == expected
+    assert fit_batches(spark, options).max_offsets_per_trigger == expected
 
 
 @pytest.mark.parametrize(

@@ -110,13 +110,13 @@ def test_a_commit_that_does_not_continue_the_one_before_it_is_found():
 
 def test_a_topic_that_was_left_continues_unless_it_is_another():
     other = Position({("u", 0): 1})
-    left = Position.parse(other._leaving(at(7), lambda _: True).to_json())
+    left = Position.parse(other.leaving(at(7), lambda _: True).to_json())
     assert (left.offsets, left.left) == (other.offsets, at(7))
     assert not is_ahead(at(7), left)
     assert left.offsets_valid_in(at(9)) == {("t", 0): 7, ("u", 0): 1}
     assert left.offsets_valid_in(at(9, NEW)) == left.offsets_valid_in(other) == other.offsets
-    assert at(9)._leaving(left, lambda _: True).left is None  # without an id, a deleted topic is forgotten
-    assert at(9)._leaving(left, lambda topic: topic == "t").left == other
+    assert at(9).leaving(left, lambda _: True).left is None  # without an id, a deleted topic is forgotten
+    assert at(9).leaving(left, lambda topic: topic == "t").left == other
 
 
 def test_files_are_compacted_only_where_that_doubles_them():

@@ -22,7 +22,7 @@ from odradek.spark_jobs.schemas._encoding.derived.earlier import (
     within,
 )
 from odradek.spark_jobs.schemas._encoding.derived.names import NAME, SCALARS, identifier, unused
-from odradek.spark_jobs.schemas.avro_resolution import _PROMOTIONS
+from odradek.spark_jobs.schemas.avro_resolution import PROMOTIONS
 from odradek.spark_jobs.schemas.avro_types import AvroType, avro_type, column_type
 
 Types = Sequence[Earlier[AvroType]]
@@ -114,5 +114,5 @@ def _resolving(avro: AvroType, kind: str) -> list[AvroType]:
     """Find the branches that read a value of this kind without an error, or whose values it reads."""
     branches = _branches(avro)
     return [each for each in branches if each.kind == kind] or [
-        each for each in branches if each.kind in _PROMOTIONS.get(kind, ()) or kind in _PROMOTIONS.get(each.kind, ())
+        each for each in branches if each.kind in PROMOTIONS.get(kind, ()) or kind in PROMOTIONS.get(each.kind, ())
     ]

@@ -24,7 +24,7 @@ from odradek.spark_jobs.schemas._encoding.derived.earlier import (
 )
 from odradek.spark_jobs.schemas._encoding.derived.names import NAME, SCALARS, identifier, unused
 from odradek.spark_jobs.schemas._encoding.protobuf import type_name
-from odradek.spark_jobs.schemas.protobuf import _is_map
+from odradek.spark_jobs.schemas.protobuf import is_map
 from odradek.spark_jobs.schemas.protobuf_decimal import decimal_type
 
 logger = logging.getLogger("spark_jobs.schemas")
@@ -300,15 +300,15 @@ def _messages(field: Any) -> list[Any]:
 
 
 def _form(field: Any) -> str:
-    return _MAP if _is_map(field) else _LIST if field.is_repeated else _SINGLE
+    return _MAP if is_map(field) else _LIST if field.is_repeated else _SINGLE
 
 
 def _key(field: Any) -> str | None:
-    return _type(field.message_type.fields[0]) if _is_map(field) else None
+    return _type(field.message_type.fields[0]) if is_map(field) else None
 
 
 def _item(field: Any) -> Any:
-    return field.message_type.fields[1] if _is_map(field) else field
+    return field.message_type.fields[1] if is_map(field) else field
 
 
 def _type(field: Any) -> str:

@@ -184,7 +184,7 @@ def test_requests_for_an_early_high_watermark_checkpoint_share_one_write(broker,
     monkeypatch.setattr(broker.scheduler, "schedule_once", lambda name, task, delay_ms: tasks.append(task))
     for count in (1, 2):
         for _ in range(5):
-            broker.manager._checkpoint_soon()
+            broker.manager.checkpoint_soon()
         while tasks:
             tasks.pop()()
         assert written == [HIGH_WATERMARK_CHECKPOINT] * count

@@ -80,7 +80,7 @@ def describe(broker, leader, isr, version, offline=()):
     endpoints = [update_metadata.UpdateMetadataEndpoint(port=1, host="h", listener="PLAINTEXT")]
     alive = [update_metadata.UpdateMetadataBroker(id=number, endpoints=endpoints) for number in (1, 2)]
     broker.cache.update(update_metadata.UpdateMetadataRequest(live_brokers=alive, topic_states=[topic]), 8)
-    broker.manager._on_described([TP])
+    broker.manager.on_described([TP])
 
 
 def test_the_controllers_probe_finds_a_directory_that_has_failed_during_a_hang(broker):

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from odradek.broker.api.share_fetch import _encode_success
-from odradek.broker.coordinator.coordinator_log import _plain_batch
+from odradek.broker.coordinator.coordinator_log import plain_batch
 from odradek.broker.share.share_partition import Acquired
 from odradek.log.records.batch import NO_SEQUENCE
 from odradek.log.records.record import BatchBuilder, encode_record
@@ -57,4 +57,4 @@ def test_a_response_without_errors_equals_the_codec(version):
 def test_a_batch_of_share_state_equals_the_general_builder(value):
     builder = BatchBuilder()
     builder.append(1_234, b"key", value)
-    assert _plain_batch(encode_record(0, 0, b"key", value), 1, 1_234, NO_SEQUENCE) == builder.build()
+    assert plain_batch(encode_record(0, 0, b"key", value), 1, 1_234, NO_SEQUENCE) == builder.build()

@@ -113,7 +113,7 @@ def test_verification_knows_only_partitions_of_the_open_transaction(cluster: Clu
 def test_the_coordinator_confirms_at_once_only_what_it_would_verify(cluster: Cluster) -> None:
     producer = cluster.begin(T0)
     question = Question("tx", producer.producer_id, producer.producer_epoch, [T0], print)
-    confirms = cluster.coordinator._confirms
+    confirms = cluster.coordinator.confirms
     assert confirms(question)
     for other in ({"partitions": [T0, T1]}, {"producer_epoch": 9}, {"producer_id": 5}, {"transactional_id": "other"}):
         assert not confirms(replace(question, **other))

@@ -129,7 +129,7 @@ def test_a_marker_whose_request_hangs_does_not_decide_the_next_transaction(
     broker, tp, offsets, monkeypatch, commit, is_acknowledged
 ):
     service, producer = broker.context.group_coordinator.offsets, next(PRODUCERS)
-    append, acknowledgements = Partition._append_run, []
+    append, acknowledgements = Partition.append_run, []
 
     def commit_offset(offset):
         values = {tp: OffsetAndMetadata(offset, commit_timestamp=broker.context.clock.wall_ms())}
@@ -150,7 +150,7 @@ def test_a_marker_whose_request_hangs_does_not_decide_the_next_transaction(
         return append(partition, run)
 
     commit_offset(1)
-    monkeypatch.setattr(Partition, "_append_run", hang)
+    monkeypatch.setattr(Partition, "append_run", hang)
     responses = send(broker, marker(producer, offsets, commit=commit), marker(next(PRODUCERS), tp))
     assert errors_of(responses) == [E.NONE] * 2
     latest, stable = stored()

@@ -12,7 +12,7 @@ from tests.unit.broker.turns.producing import create_topic
 
 
 def test_writes_from_before_the_call_that_hangs_fail_too(tmp_path, monkeypatch):
-    append = Partition._append_run
+    append = Partition.append_run
 
     def hang(partition, run):
         if partition.topic_partition.partition == 2:
@@ -30,7 +30,7 @@ def test_writes_from_before_the_call_that_hangs_fail_too(tmp_path, monkeypatch):
         create_topic(broker, "t", 3)
         broker.set_leader("t", 0, 1, [1, 2])
         with monkeypatch.context() as patch:
-            patch.setattr(Partition, "_append_run", hang)
+            patch.setattr(Partition, "append_run", hang)
             for acks in (1, -1):
                 assert sorted(errors(acks)) == [ErrorCode.NONE, *[ErrorCode.NOT_LEADER_OR_FOLLOWER] * 2]
         assert errors(1) == [ErrorCode.NONE] * 3
@@ -39,7 +39,7 @@ def test_writes_from_before_the_call_that_hangs_fail_too(tmp_path, monkeypatch):
 @pytest.mark.parametrize("is_created_again", [False, True])
 def test_a_write_fails_if_its_replica_is_deleted_during_the_call_that_hangs(tmp_path, monkeypatch, is_created_again):
     """A StopReplica takes the partitions out of their slots, waits for the stuck one's lock, and then fences them."""
-    append, tp = Partition._append_run, TopicPartition("t", 0)
+    append, tp = Partition.append_run, TopicPartition("t", 0)
 
     def hang(partition, run):
         moved = append(partition, run)
@@ -52,6 +52,6 @@ def test_a_write_fails_if_its_replica_is_deleted_during_the_call_that_hangs(tmp_
 
     with driven_broker(tmp_path) as broker:
         create_topic(broker, "t", 1)
-        monkeypatch.setattr(Partition, "_append_run", hang)
+        monkeypatch.setattr(Partition, "append_run", hang)
         response = broker.call(produce_request("t", batch([b"v"]), acks=1), 11)
         assert response.responses[0].partition_responses[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.log.errors import InvalidRecordError
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, _marker_of, build_end_txn_marker
+from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, build_end_txn_marker, marker_of
 
 
 def control_batch(key, value):
@@ -20,13 +20,13 @@ def test_each_marker_is_read_as_written():
     for kind, epoch, timestamp, offset in [*cases] * 2:
         marker = EndTxnMarker(kind, epoch)
         data = bytes(3) + build_end_txn_marker(1, 0, marker, timestamp, base_offset=offset)
-        assert _marker_of(RecordBatch(data, 3)) == (marker, timestamp)
+        assert marker_of(RecordBatch(data, 3)) == (marker, timestamp)
 
 
 @pytest.mark.parametrize("padding", [0, 500])
 def test_control_records_of_any_size(padding):
     value = b"\0\0\0\0\0\3" + bytes(padding)
-    assert _marker_of(control_batch(b"\0\0\0\1", value)) == (EndTxnMarker(ControlType.COMMIT, 3), 5)
-    assert _marker_of(control_batch(b"\0\0\0\2", value)) is None
+    assert marker_of(control_batch(b"\0\0\0\1", value)) == (EndTxnMarker(ControlType.COMMIT, 3), 5)
+    assert marker_of(control_batch(b"\0\0\0\2", value)) is None
     with pytest.raises(InvalidRecordError):
-        _marker_of(control_batch(b"\0", value))
+        marker_of(control_batch(b"\0", value))

@@ -27,7 +27,7 @@ from odradek.log.records.record import (
 from odradek.log.records.validation import (
     AppendOrigin,
     ValidatedRecords,
-    _scan_replicated,
+    scan_replicated,
     validate_for_leader,
 )
 from tests.support.batches import build_batch
@@ -341,7 +341,7 @@ def test_follower_data() -> None:
 
     def scan(data):
         """Its bytes, first and last offset, max timestamp and that one's offset, and whether the offsets increase."""
-        return _scan_replicated(memoryview(bytes(data)))[:6]
+        return scan_replicated(memoryview(bytes(data)))[:6]
 
     assert scan(first + second + first[:30]) == (len(first) + len(second), 10, 13, NOW + 5, 12, True)
     assert scan(second + first)[-1] is False

@@ -109,7 +109,7 @@ def test_a_resize_between_a_cut_and_the_next_question_leaves_no_offset_beyond_th
         return {TP: EpochEndOffset(1, 21)}
 
     leader.offset, leader.epoch_end_offsets = lambda *_: 10, epoch_end_offsets
-    leader._offsets, leader.offsets[-4] = lambda *_: {TP: 10}, 0
+    leader.list_offsets, leader.offsets[-4] = lambda *_: {TP: 10}, 0
     fetcher.remove([TP])
     follower.follow(5)
     fetcher.step()
