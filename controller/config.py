@@ -46,7 +46,7 @@ class ControllerConfig:
         return self.version.at_least("2.7-IV2")
 
     @property
-    def _takes_reports(self) -> bool:
+    def takes_reports(self) -> bool:
         """Leaders change no ISR on their own, and control messages have tagged fields."""
         return self.uses_alter_partition
 

@@ -47,7 +47,7 @@ class GroupMetadataManager:
         self._config = config
         self._writer = writer
         self._meters = meters
-        self._ownership: Ownership[Groups] = Ownership(reloads=False)
+        self.ownership: Ownership[Groups] = Ownership(reloads=False)
 
     def set_partitions(self, count: int) -> None:
         """Use the partition count of an offsets topic that was created after the start."""
@@ -61,7 +61,7 @@ class GroupMetadataManager:
 
     def ownership_error(self, group_id: str) -> ErrorCode:
         """COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR or NONE."""
-        return self._ownership.error(self.partition_of(group_id))
+        return self.ownership.error(self.partition_of(group_id))
 
     def status_error(self, group_id: str | None, *, allow_empty_id: bool = False) -> ErrorCode:
         """What is checked before anything of a group is looked at."""
@@ -80,18 +80,18 @@ class GroupMetadataManager:
     @property
     def is_loading(self) -> bool:
         """Whether any partition is being loaded."""
-        return self._ownership.is_loading
+        return self.ownership.is_loading
 
     # --- look-up ---
 
     def find(self, group_id: str) -> Group | None:
         """The group, of whichever protocol."""
-        with self._ownership.lock:
+        with self.ownership.lock:
             return self._groups_beside(group_id).get(group_id)
 
     def served(self, partition: int, group_id: str) -> Group | None:
         """The group, if the partition has it and it has no `status_error`. One look-up needs no lock."""
-        owned = self._ownership.get(partition)
+        owned = self.ownership.get(partition)
         return owned[1].get(group_id) if owned is not None and self.is_active else None
 
     def find_as(self, group_id: str, kind: type[G]) -> G | None:
@@ -108,8 +108,8 @@ class GroupMetadataManager:
 
     def all_groups(self) -> list[Group]:
         """Every group of every partition."""
-        with self._ownership.lock:
-            return [group for owned in self._ownership.all() for group in owned.loaded.values()]
+        with self.ownership.lock:
+            return [group for owned in self.ownership.all() for group in owned.loaded.values()]
 
     def groups_with_offsets(self) -> list[GroupBase]:
         """Every group of a type that has committed offsets."""
@@ -117,20 +117,20 @@ class GroupMetadataManager:
 
     def groups_in(self, partition: int) -> list[Group]:
         """The groups of one partition of the offsets topic; none if this broker does not own it."""
-        with self._ownership.lock:
-            owned = self._ownership.get(partition)
+        with self.ownership.lock:
+            owned = self.ownership.get(partition)
             return [] if owned is None else list(owned.loaded.values())
 
     def _groups_beside(self, group_id: str) -> Groups:
-        owned = self._ownership.get(self.partition_of(group_id))
+        owned = self.ownership.get(self.partition_of(group_id))
         return {} if owned is None else owned.loaded
 
     # --- making, replacing, forgetting ---
 
     def ensure(self, group_id: str, kind: type[Group] = ClassicGroup) -> Group | None:
         """The group, of whichever protocol, made if none is there; None if its partition is not owned (any more)."""
-        with self._ownership.lock:
-            owned = self._ownership.get(self.partition_of(group_id))
+        with self.ownership.lock:
+            owned = self.ownership.get(self.partition_of(group_id))
             if owned is None:
                 return None
             group = owned.loaded.get(group_id)
@@ -154,7 +154,7 @@ class GroupMetadataManager:
 
     def replace(self, group: Group, successor: Group) -> bool:
         """Put a group in the place of another, unless that is not there any more; called under the group's lock."""
-        with self._ownership.lock:
+        with self.ownership.lock:
             groups = self._groups_beside(group.group_id)
             if groups.get(group.group_id) is not group:
                 return False
@@ -173,7 +173,7 @@ class GroupMetadataManager:
 
     def forget(self, group: Group) -> bool:
         """Take a dead group out; False if it is not there any more."""
-        with self._ownership.lock:
+        with self.ownership.lock:
             groups = self._groups_beside(group.group_id)
             if groups.get(group.group_id) is not group:
                 return False
@@ -184,7 +184,7 @@ class GroupMetadataManager:
 
     def has_failed_at(self, partition: int, epoch: int) -> bool:
         """Whether the load at this epoch failed, and is still wanted."""
-        return self._ownership.has_failed_at(partition, epoch)
+        return self.ownership.has_failed_at(partition, epoch)
 
     def load(
         self, partition: int, epoch: int, review: Callable[[Iterable[Group]], None] = lambda _: None
@@ -194,7 +194,7 @@ class GroupMetadataManager:
         Requests see COORDINATOR_LOAD_IN_PROGRESS meanwhile. If the log cannot be read, that is logged and the
         partition is not owned: its groups would start over. `review` gets the groups before any request does.
         """
-        if not self._ownership.begin_load(partition, epoch):
+        if not self.ownership.begin_load(partition, epoch):
             logger.debug("%s-%d is not loaded at epoch %d: owned, or an older epoch", OFFSETS_TOPIC, partition, epoch)
             return ()
         started = self._clock.monotonic_ms()
@@ -202,7 +202,7 @@ class GroupMetadataManager:
             loaded = loader.load(self._log.read(partition, self._config.load_buffer_bytes), self._clock)
         except Exception:
             logger.exception("%s-%d could not be loaded, so its groups have no coordinator", OFFSETS_TOPIC, partition)
-            self._ownership.abandon_load(partition, epoch)
+            self.ownership.abandon_load(partition, epoch)
             return ()
         try:
             review(loaded.groups.values())
@@ -211,7 +211,7 @@ class GroupMetadataManager:
         if not self._log.is_committed(partition):
             for group in loaded.groups.values():
                 group.is_unsettled = True
-        if not self._ownership.finish_load(partition, epoch, loaded.groups):
+        if not self.ownership.finish_load(partition, epoch, loaded.groups):
             return ()
         spent_ms = self._clock.monotonic_ms() - started
         self._meters.partition_load_time.update(spent_ms)
@@ -232,7 +232,7 @@ class GroupMetadataManager:
 
         A lower epoch than was seen is ignored.
         """
-        groups = self._ownership.unload(partition, epoch)
+        groups = self.ownership.unload(partition, epoch)
         if not groups:
             return ()
         logger.info("unloaded %d groups of %s-%d", len(groups), OFFSETS_TOPIC, partition)

@@ -63,7 +63,7 @@ class TransactionStateManager:
         self._config = config
         self._load_times = metrics.histogram("kafka.server", "transaction-coordinator-metrics", "partition-load-time")
         # Every use of an id carries the epoch under which it was looked up, so a later epoch starts from the log.
-        self._ownership: Ownership[Ids] = Ownership(reloads=True)
+        self.ownership: Ownership[Ids] = Ownership(reloads=True)
         self.on_change: Callable[[str], None] = lambda transactional_id: None
         """This is called when an id may have ceased to be busy."""
 
@@ -79,8 +79,8 @@ class TransactionStateManager:
 
     def begin_load(self, partition: int, epoch: int) -> bool:
         """From here on requests for the partition see COORDINATOR_LOAD_IN_PROGRESS; False for an older epoch."""
-        owned = self._ownership.get(partition)
-        has_begun = self._ownership.begin_load(partition, epoch)
+        owned = self.ownership.get(partition)
+        has_begun = self.ownership.begin_load(partition, epoch)
         if has_begun and owned is not None:
             self._on_dropped(owned.loaded)
         return has_begun
@@ -91,12 +91,12 @@ class TransactionStateManager:
 
     def is_loading_at(self, partition: int, epoch: int) -> bool:
         """Whether a load that began at this epoch is still wanted."""
-        return self._ownership.is_loading_at(partition, epoch)
+        return self.ownership.is_loading_at(partition, epoch)
 
     def resume_load(self, partition: int, epoch: int) -> bool:
         """As `begin_load`, for one that failed at this epoch; False if it is no longer wanted."""
-        with self._ownership.lock:
-            return self._ownership.has_failed_at(partition, epoch) and self._ownership.begin_load(partition, epoch)
+        with self.ownership.lock:
+            return self.ownership.has_failed_at(partition, epoch) and self.ownership.begin_load(partition, epoch)
 
     def load(self, partition: int, epoch: int) -> list[TransactionMetadata] | None:
         """Read the partition and own it. Returns the ids whose markers must be sent again.
@@ -111,11 +111,11 @@ class TransactionStateManager:
             for record in paced(self._last_values(partition).items()):
                 _take(loaded, partition, record)
         except Exception:
-            self._ownership.abandon_load(partition, epoch)
+            self.ownership.abandon_load(partition, epoch)
             raise
         if not self.is_committed(partition):
             return None
-        if not self._ownership.finish_load(partition, epoch, loaded):
+        if not self.ownership.finish_load(partition, epoch, loaded):
             return []
         took_ms = self._clock.monotonic_ms() - started
         self._load_times.update(took_ms)
@@ -138,7 +138,7 @@ class TransactionStateManager:
 
     def unload(self, partition: int, epoch: int | None) -> bool:
         """Forget the partition unless a later epoch was seen. None means the replica was deleted."""
-        ids = self._ownership.unload(partition, epoch)
+        ids = self.ownership.unload(partition, epoch)
         self._on_dropped(ids or {})
         return ids is not None
 
@@ -154,13 +154,13 @@ class TransactionStateManager:
 
         Raises ApiError(COORDINATOR_LOAD_IN_PROGRESS) or ApiError(NOT_COORDINATOR).
         """
-        with self._ownership.lock:
+        with self.ownership.lock:
             epoch, ids = self._require_owned(transactional_id)
             return epoch, ids.get(transactional_id)
 
     def peek(self, transactional_id: str) -> TransactionMetadata | None:
         """`lookup` that never waits. None also if the id is not coordinated here."""
-        owned = self._ownership.get(self.partition_of(transactional_id))
+        owned = self.ownership.get(self.partition_of(transactional_id))
         return None if owned is None else owned[1].get(transactional_id)
 
     def busy_with(self, transactional_id: str) -> tuple[TopicPartition, ...] | None:
@@ -172,27 +172,27 @@ class TransactionStateManager:
 
     def get_or_add(self, metadata: TransactionMetadata) -> tuple[int, TransactionMetadata]:
         """Like `lookup`, adding the given metadata when the id is unknown."""
-        with self._ownership.lock:
+        with self.ownership.lock:
             epoch, ids = self._require_owned(metadata.transactional_id)
             return epoch, ids.setdefault(metadata.transactional_id, metadata)
 
     def _require_owned(self, transactional_id: str) -> Owned[Ids]:
         partition = self.partition_of(transactional_id)
-        owned = self._ownership.get(partition)
+        owned = self.ownership.get(partition)
         if owned is None:
-            raise ApiError(self._ownership.error(partition))
+            raise ApiError(self.ownership.error(partition))
         return owned
 
     def is_current(self, transactional_id: str, epoch: int, metadata: TransactionMetadata) -> bool:
         """Whether the id is owned under the same epoch and is the same entry."""
-        with self._ownership.lock:
-            owned = self._ownership.get(self.partition_of(transactional_id))
+        with self.ownership.lock:
+            owned = self.ownership.get(self.partition_of(transactional_id))
             return owned is not None and owned.epoch == epoch and owned.loaded.get(transactional_id) is metadata
 
     @property
     def is_loading(self) -> bool:
         """Whether any partition is being loaded."""
-        return self._ownership.is_loading
+        return self.ownership.is_loading
 
     def all_ids(self) -> list[tuple[int, TransactionMetadata]]:
         """Coordinator epoch and metadata of every id, a snapshot of the maps."""
@@ -202,8 +202,8 @@ class TransactionStateManager:
         self, states: Container[TransactionState], unused_since_ms: int = MAX_INT64
     ) -> list[tuple[int, TransactionMetadata]]:
         """Some of `all_ids`. Lock-free: the caller checks each again under its lock."""
-        with self._ownership.lock:
-            copies = [(owned.epoch, list(owned.loaded.values())) for owned in self._ownership.all()]
+        with self.ownership.lock:
+            copies = [(owned.epoch, list(owned.loaded.values())) for owned in self.ownership.all()]
         return [
             (epoch, metadata)
             for epoch, ids in copies
@@ -258,11 +258,11 @@ class TransactionStateManager:
     def confirm(self, transactional_id: str, timeout_ms: int, on_done: Callable[[ErrorCode], None]) -> None:
         """Prove that this broker is still the id's coordinator, by a tombstone for the id that no producer may have."""
         partition = self.partition_of(transactional_id)
-        owned = self._ownership.get(partition)
+        owned = self.ownership.get(partition)
 
         def stored(error: ErrorCode) -> None:
             # After another election, the write says nothing about the ids that were loaded before.
-            is_same_load = owned is not None and self._ownership.get(partition) is owned
+            is_same_load = owned is not None and self.ownership.get(partition) is owned
             on_done(told(Caller.TRANSACTION, error) if is_same_load else ErrorCode.NOT_COORDINATOR)
 
         self._append_batch(partition, [(records.encode_key(""), None)], timeout_ms, stored)
@@ -312,8 +312,8 @@ class TransactionStateManager:
         self._append_batch(partition, entries, self._config.request_timeout_ms, stored)
 
     def _forget(self, partition: int, epoch: int, metadata: TransactionMetadata) -> None:
-        with self._ownership.lock:
-            owned = self._ownership.get(partition)
+        with self.ownership.lock:
+            owned = self.ownership.get(partition)
             if owned is not None and self.is_current(metadata.transactional_id, epoch, metadata):
                 del owned.loaded[metadata.transactional_id]
 

@@ -79,7 +79,6 @@ class LogSegment:
         "_recent",
         "_rolling_timestamp",
         "_suffix",
-        "_window",
         "base_offset",
         "broken",
         "bytes_since_last_index_entry",
@@ -93,6 +92,7 @@ class LogSegment:
         "records",
         "time_index",
         "txn_index",
+        "window",
     )
 
     def __init__(
@@ -139,7 +139,7 @@ class LogSegment:
         self._first_write_ms: int | None = None
         # Lock-free: written under the log's lock, looked up by readers in one step. None while there is none.
         self._recent: dict[int, int] | None = None
-        self._window = _CLOSED
+        self.window = _CLOSED
 
     # ---- facts
 
@@ -256,7 +256,7 @@ class LogSegment:
         offsets, times = self.offset_index, self.time_index
         return min(offsets.max_entries - offsets.entries, times.max_entries - 1 - times.entries)
 
-    def _open_window(self, leader_epoch: int) -> None:
+    def open_window(self, leader_epoch: int) -> None:
         """Work out how far `should_roll` stays false. The window stays closed where each batch needs a look.
 
         That is in an empty segment, whose age counts from the timestamp of its first write; in one that ages by the
@@ -264,15 +264,15 @@ class LogSegment:
         """
         config, first = self.config, self.load_first_batch_timestamp()
         if first < 0 or not config.shares_writes:
-            self._window = _CLOSED
+            self.window = _CLOSED
             return
         indexable = self.records.size + (self._free_entries() - 1) * (config.index_interval_bytes + 1)
         size, timestamp = min(config.segment_bytes, indexable), first + self._max_age_ms()
-        self._window = leader_epoch, size, timestamp, self.base_offset + MAX_RELATIVE_OFFSET
+        self.window = leader_epoch, size, timestamp, self.base_offset + MAX_RELATIVE_OFFSET
 
     def close_window(self) -> None:
         """Something that the window rests on has changed."""
-        self._window = _CLOSED
+        self.window = _CLOSED
 
     # ---- appending
 
@@ -429,7 +429,7 @@ class LogSegment:
         self.time_index.truncate_to(offset)
         self.txn_index.truncate_to(offset)
         self.become_active()  # more entries will come
-        self._recent, self._window = None, _CLOSED
+        self._recent, self.window = None, _CLOSED
         cut = self.records.truncate(position) if position < self.size else 0
         self.checked = CheckedRanges()
         self.broken = [each for each in self.broken if each.start < self.size]
@@ -454,7 +454,7 @@ class LogSegment:
         self.offset_index.reset()
         self.time_index.reset()
         self.txn_index.reset()
-        self._recent, self._window = None, _CLOSED
+        self._recent, self.window = None, _CLOSED
 
     def finish_recovery(self, size: int, largest: TimestampOffset) -> None:
         """The first `size` bytes are good and `largest` is their largest timestamp: cut log and indexes."""
@@ -518,7 +518,7 @@ class LogSegment:
         self.offset_index.seal()
         self.time_index.seal()
         self.records.trim()
-        self._recent, self._window = None, _CLOSED
+        self._recent, self.window = None, _CLOSED
 
     def add_closing_time_entry(self) -> None:
         """The last entry of the time index becomes the segment's largest timestamp."""
@@ -537,7 +537,7 @@ class LogSegment:
 
     def close(self) -> None:
         """Closing time index entry, indexes and log cut to what they hold; the log is fsynced unless it is blank."""
-        self._window, self.checked = _CLOSED, CheckedRanges()
+        self.window, self.checked = _CLOSED, CheckedRanges()
         if self._max_timestamp is not None:
             self.add_closing_time_entry()
         self.offset_index.close()
@@ -551,7 +551,7 @@ class LogSegment:
 
     def close_handles(self) -> None:
         """Let go of all files without touching them."""
-        self._window, self.checked = _CLOSED, CheckedRanges()
+        self.window, self.checked = _CLOSED, CheckedRanges()
         self.offset_index.close_handles()
         self.time_index.close_handles()
         self.records.close()

@@ -176,7 +176,7 @@ def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader
     local, offsets = log.local, run.offsets
     first = offset = local.end[0]
     segment = local.segments.active
-    epoch, max_size, latest, last_indexable = segment._window
+    epoch, max_size, latest, last_indexable = segment.window
     room = max_size - segment.records.size if epoch == leader_epoch else -1
     if room > _MAX_JOINED_BYTES:
         room = _MAX_JOINED_BYTES
@@ -273,8 +273,8 @@ def _do_what_is_due(
                 f"{log.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({config.segment_bytes})"
             )
         segment = log.roll(local.end.message_offset)
-    segment._open_window(leader_epoch)
-    _, max_size, latest, last_indexable = segment._window
+    segment.open_window(leader_epoch)
+    _, max_size, latest, last_indexable = segment.window
     return min(max_size - segment.size, _MAX_JOINED_BYTES), latest, last_indexable
 
 

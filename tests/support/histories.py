@@ -160,7 +160,7 @@ def transactions(log, size, clock):
     manager = TransactionStateManager(topic, 1, clock, TransactionConfig())
     manager.begin_load(1, 0)
     manager.load(1, 0)
-    found = sorted(manager._ownership.get(1).loaded.items())
+    found = sorted(manager.ownership.get(1).loaded.items())
     return [(name, sorted(each.partitions), each.partitions.clear(), repr(each)) for name, each in found]
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import ast
 import functools
 import gc
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -17,7 +18,6 @@ FOLDERS = ("broker", "controller", "log", "network", "spark_jobs", "timer")
 """The top-level folders that are installed below `odradek`."""
 PACKAGES = (*FOLDERS, "odradek")
 
-_NAMEDTUPLE = {"_replace", "_asdict", "_fields", "_make"}
 _CLOCK = {
     f"time.{name}{unit}"
     for name in ("time", "monotonic", "perf_counter", "process_time", "thread_time")
@@ -132,57 +132,16 @@ def circles(modules: dict[str, Module]) -> set[frozenset[str]]:
     return found
 
 
-def private_uses(modules: dict[str, Module]) -> set[str]:
-    """`file: expression` of each private name from outside the file's top-level package: `other._x` where neither the
-    file nor what it imports from the package defines `_x`, and `from m import _x` where `m` is in another package."""
-    own = {name: _own_names(module) for name, module in modules.items()}
-    found = set()
-    for module in modules.values():
-        package = _top_level(module.name)
-        for node in module.nodes:
-            if isinstance(node, ast.Attribute) and _is_private(node.attr):
-                is_self = isinstance(node.value, ast.Name) and node.value.id in ("self", "cls")
-                if not is_self and not any(node.attr in own[each] for each in _reached(module, modules)):
-                    found.add(f"{module.path}: {ast.unparse(node)}")
-            elif isinstance(node, ast.ImportFrom) and _top_level(node.module or "") in set(PACKAGES) - {package}:
-                found |= {f"{module.path}: {node.module}.{each.name}" for each in node.names if _is_private(each.name)}
-    return found
-
-
-def _reached(module: Module, modules: dict[str, Module]) -> Iterator[str]:
-    """The module, and those of its top-level package that it imports, directly or through others."""
-    names = [module.name]
-    for name in names:
-        yield name
-        names += [each for each in modules[name].imports if each not in names and _top_level(each) == _top_level(name)]
-
-
-def _top_level(name: str) -> str:
-    return _by_path(name).split(".")[0]
-
-
-def _is_private(name: str) -> bool:
-    return name.startswith("_") and not name.endswith("__") and name not in _NAMEDTUPLE
-
-
-def _own_names(module: Module) -> set[str]:
-    """Names that the module defines or sets on `self` or `cls`."""
-    own = set()
-    for node in module.nodes:
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
-            own.add(node.name)
-        elif isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
-            own.add(node.id)
-        elif (
-            isinstance(node, ast.Attribute)
-            and isinstance(node.ctx, ast.Store)
-            and isinstance(node.value, ast.Name)
-            and node.value.id in ("self", "cls")
-        ):
-            own.add(node.attr)
-        elif isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__slots__":
-            own |= {each.value for each in ast.walk(node.value) if isinstance(each, ast.Constant)}
-    return own
+def private_imports(modules: dict[str, Module]) -> set[str]:
+    """`file: name` of each `from m import _name`, where `m` is of the product and `_name` is no module."""
+    return {
+        f"{module.path}: {each.name}"
+        for module in modules.values()
+        for node in module.nodes
+        if isinstance(node, ast.ImportFrom) and (source := _by_path(node.module or "")) in modules
+        for each in node.names
+        if re.match("_[^_]", each.name) and f"{source}.{each.name}" not in modules
+    }
 
 
 def calls(module: Module) -> Iterator[tuple[str, str]]:

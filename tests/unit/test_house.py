@@ -6,8 +6,6 @@ its list fails, and so does an entry that is no longer true.
 
 from __future__ import annotations
 
-import json
-import subprocess
 import sys
 from collections import Counter
 
@@ -16,7 +14,7 @@ import pytest
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API
-from tests.support.house import ROOT, Module, calls, circles, long_functions, parse, private_uses, product
+from tests.support.house import ROOT, Module, calls, circles, long_functions, parse, private_imports, product
 
 _BASE = ("timer", "odradek._platform")
 _LIBRARIES = (*_BASE, "network", "log", "odradek.client", "odradek.schemas")
@@ -72,7 +70,7 @@ ORDERS = {
         _terminal _connection _services _schemas _replicas _logs _admin _groups _records _remote completion spark main
         _kafka_tools reference_page rolling wait
     """,
-    "odradek._calls": "advice values started waiting fault records groups",
+    "odradek._calls": "advice values waiting fault started records groups",
     "odradek._chaos": """
         settings attempts clusters injections bodies search texts commands planned watchdog sessions seeds plugin
     """,
@@ -84,38 +82,6 @@ LOOSE = {"broker/replication": 10, "odradek/cli": 20, "spark_jobs": 20}
 
 CIRCLES: list[set[str]] = []
 """Files that reach each other: none."""
-
-PRIVATE = {
-    "network/protocol/_numbered.py: member._value_",  # how `enum` wants a member with attributes to be made
-    "broker/server.py: os._exit",
-    "broker/watchdog.py: sys._current_frames",  # documented, despite its name
-    "timer/executor.py: sys._current_frames",
-    "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
-    "odradek/_platform/windows/children.py: os._exit",
-    # Unloading the modules would only delay the end.
-    *(f"odradek/{path}: os._exit" for path in ("__main__.py", "dev/_template/serving.py")),
-    "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
-    "spark_jobs/_driver/session.py: SparkContext._ensure_initialized",  # nor to the settings of spark-submit
-    "spark_jobs/_driver/executors.py: context._temp_dir",  # nor to a directory that ends with the application
-    "spark_jobs/_pyspark/py_files.py: context._python_includes",  # nor to the archives that it sends to the executors
-    # Nor to the settings of a reader or writer, such as a stream's output mode, trigger and plan.
-    *(f"spark_jobs/_pyspark/builders.py: python.{name}" for name in ("_jreader", "_jwrite")),
-    *(f"spark_jobs/_pyspark/stream_start.py: writer.python.{name}" for name in ("_spark", "_spark._jvm")),
-    "spark_jobs/_pyspark/column_checks.py: writer.python._df",
-    "spark_jobs/_pyspark/stopped_writes.py: writer.python._spark",
-    "spark_jobs/_pyspark/jvm_log.py: spark._jvm",  # nor to the JVM's loggers
-    "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
-    "spark_jobs/tables/_batches.py: spark._active_session",  # nor to making that copy the active one
-    "spark_jobs/_pyspark/interrupts.py: context._jvm",  # nor to the interrupt of a query's thread
-    # Nor can it activate the session of a writer in another thread.
-    *(f"spark_jobs/_pyspark/threads.py: {name}" for name in ("writer._spark", "spark._jvm", "spark._jsparkSession")),
-    # Nor can it choose the interpreter of one function.
-    *(f"spark_jobs/_pyspark/interpreter.py: {name}" for name in ("udf._wrap_function", "spark._jsparkSession")),
-    "controller/zk/kazoo_handle.py: client._call",  # kazoo has no public call for a request of one's own
-    # Nor does it have hooks in its connection loop.
-    "controller/zk/kazoo_connection.py: client._connection",
-    "controller/zk/kazoo_connection.py: self.client._pending",
-}
 
 THREADS = {
     # Where threads live: every loop around a step, the loops of the network (those of an acceptor and a processor are
@@ -245,13 +211,9 @@ class TestProduct:
         assert not found - known, "a new circle, or one that has other files than the list says"
         assert not known - found, "a circle that is gone has to leave the list"
 
-    def test_few_objects_use_the_private_members_of_others(self) -> None:
-        check = [sys.executable, "-m", "ruff", "check", "--select", "SLF001", "--output-format", "json"]
-        done = subprocess.run([*check, *CORE], cwd=ROOT, capture_output=True, check=False)
-        assert 0 < len(json.loads(done.stdout)) < 100
-
-    def test_nobody_uses_a_private_name_of_another_package(self) -> None:
-        assert private_uses(product()) == PRIVATE
+    def test_no_module_imports_a_private_name(self) -> None:
+        """ruff checks the members of objects (SLF001), but not imports."""
+        assert private_imports(product()) == set()
 
     @pytest.mark.parametrize("kind", USES)
     def test_clock_threads_and_chance_live_where_they_are_listed(self, kind: str) -> None:
@@ -388,22 +350,12 @@ class TestRules:
         )
         assert circles(modules) == {frozenset({"log.a", "log.b", "log.c"}), frozenset({"log.d", "log.e"})}
 
-    def test_private_names_of_other_packages_are_found(self) -> None:
+    def test_the_import_of_a_private_name_is_found(self) -> None:
         source = (
-            "from odradek.timer.c import _hidden\n"
-            "from odradek.client.d import _theirs\n"
-            "from odradek.log.files.b import _ours\n"
-            "class A:\n"
-            "    def __init__(self, b): self._b = b\n"
-            "    def __eq__(self, other): return other._b == self._b\n"
-            "    def f(self, row): return self._b._lock, row._ours, row._replace(x=1), self._b.__class__\n"
+            "from odradek.log.b import _hidden, shown, __doc__\ndef f():\n    from odradek.log.b import _late as late"
         )
-        modules = parse([("log/a.py", source), ("log/files/b.py", "_ours = 1"), ("timer/c.py", "_lock = _hidden = 1")])
-        assert private_uses(modules) == {
-            "log/a.py: odradek.timer.c._hidden",
-            "log/a.py: odradek.client.d._theirs",
-            "log/a.py: self._b._lock",
-        }
+        modules = parse([("log/a.py", source), ("log/b.py", "")])
+        assert private_imports(modules) == {"log/a.py: _hidden", "log/a.py: _late"}
 
     def test_clock_threads_and_chance_are_found_by_any_name(self) -> None:
         source = (

@@ -71,7 +71,7 @@ def load_of(broker: BrokerContext, ownership: Ownership[Any], topic: str, number
 
 
 def load_of_groups(broker: BrokerContext, number: int) -> Causes:
-    return load_of(broker, broker.group_coordinator.owned._ownership, OFFSETS_TOPIC, number)
+    return load_of(broker, broker.group_coordinator.owned.ownership, OFFSETS_TOPIC, number)
 
 
 def holds_for_groups(call: Call[Any]) -> bool:

@@ -73,7 +73,7 @@ def _causes(call: Call[Any], name: str | None, error: ErrorCode) -> Causes:
         return {key_of(name): lambda: store.busy_with(name) is None}
     if error not in (ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.NOT_COORDINATOR):
         return {}
-    load = load_of(broker, store._ownership, TRANSACTION_TOPIC, store.partition_of(name)) if name else {}
+    load = load_of(broker, store.ownership, TRANSACTION_TOPIC, store.partition_of(name)) if name else {}
     if load or error is ErrorCode.NOT_COORDINATOR:
         return load
     return {PRODUCER_IDS: broker.producer_ids.is_supplied}

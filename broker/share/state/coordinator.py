@@ -53,7 +53,7 @@ class ShareCoordinator:
         self._scheduler = scheduler
         self._clock = clock
         self._registry = metrics
-        self._ownership: Ownership[Shard] = Ownership(reloads=True)
+        self.ownership: Ownership[Shard] = Ownership(reloads=True)
         self._metrics = ShareCoordinatorMetrics(NULL_METRICS, lambda: 0)
         self._was_elected = False
         self._is_blocked = _is_blocked
@@ -119,13 +119,13 @@ class ShareCoordinator:
     def _shard_of(self, key: ShareKey) -> tuple[int, Shard]:
         count = self._cluster.state_partitions
         if count is None:
-            is_loading = self._ownership.is_loading
+            is_loading = self.ownership.is_loading
             raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if is_loading else ErrorCode.NOT_COORDINATOR)
         partition = state_partition(key, count)
-        with self._ownership.lock:
-            owned = self._ownership.get(partition)
+        with self.ownership.lock:
+            owned = self.ownership.get(partition)
             if owned is None:
-                raise ApiError(self._ownership.error(partition))
+                raise ApiError(self.ownership.error(partition))
         return partition, owned.loaded
 
     def _apply(self, partition: int, shard: Shard, operation: Callable[[Shard], T]) -> T:
@@ -143,7 +143,7 @@ class ShareCoordinator:
             if has_diverged:
                 shard.is_open = False
         if has_diverged:
-            owned = self._ownership.get(partition)
+            owned = self.ownership.get(partition)
             if owned is not None and owned.loaded is shard:
                 logger.warning("reloading %s-%d: a failed append has changed the log", SHARE_TOPIC, partition)
                 self.on_election(partition, owned.epoch)
@@ -153,15 +153,15 @@ class ShareCoordinator:
 
     def on_election(self, partition: int, leader_epoch: int) -> None:
         """Load the partition in the background, unless a later epoch has been seen."""
-        with self._ownership.lock:
-            previous = self._ownership.get(partition)
-            if not self._ownership.begin_load(partition, leader_epoch):
+        with self.ownership.lock:
+            previous = self.ownership.get(partition)
+            if not self.ownership.begin_load(partition, leader_epoch):
                 return
             is_first, self._was_elected = not self._was_elected, True
         if previous is not None:
             self._close(partition, previous.loaded)
         if is_first:
-            self._metrics = ShareCoordinatorMetrics(self._registry, lambda: len(self._ownership.all()))
+            self._metrics = ShareCoordinatorMetrics(self._registry, lambda: len(self.ownership.all()))
             prune_ms, cold_ms = self._config.prune_interval_ms, self._config.cold_snapshot_interval_ms
             self._scheduler.schedule("share-state-prune", self.prune, prune_ms, prune_ms)
             self._scheduler.schedule("share-state-cold-snapshots", self.snapshot_cold_partitions, cold_ms, cold_ms)
@@ -170,7 +170,7 @@ class ShareCoordinator:
 
     def on_resignation(self, partition: int, leader_epoch: int | None) -> None:
         """Drop the partition, unless a later epoch has been seen."""
-        shard = self._ownership.unload(partition, leader_epoch)
+        shard = self.ownership.unload(partition, leader_epoch)
         if shard is not None:
             self._close(partition, shard)
 
@@ -184,7 +184,7 @@ class ShareCoordinator:
         self._scheduler.schedule_once(f"share-state-load-{partition}", partial(self._load, partition, epoch), delay_ms)
 
     def _load(self, partition: int, epoch: int) -> None:
-        if not self._ownership.is_loading_at(partition, epoch):
+        if not self.ownership.is_loading_at(partition, epoch):
             return
         started_ms = self._clock.monotonic_ms()
         shard = Shard(self._logs(partition), self._config, self._clock)
@@ -193,13 +193,13 @@ class ShareCoordinator:
             shard.load()
         except Exception:
             if shard.log.end_offset() is None:
-                self._ownership.abandon_load(partition, epoch)
+                self.ownership.abandon_load(partition, epoch)
             else:
                 logger.exception("loading %s-%d failed; retrying in %d ms", SHARE_TOPIC, partition, RELOAD_DELAY_MS)
                 self._schedule_load(partition, epoch, RELOAD_DELAY_MS)
             return
         count, took_ms = len(shard.entries), self._clock.monotonic_ms() - started_ms
-        if self._ownership.finish_load(partition, epoch, shard):
+        if self.ownership.finish_load(partition, epoch, shard):
             self._metrics.load_time.update(took_ms)
             logger.info(
                 "loaded %d share partitions of %s-%d at epoch %d in %d ms",
@@ -258,7 +258,7 @@ class ShareCoordinator:
             logger.info("postponing the maintenance of %s-%d: %s", SHARE_TOPIC, partition, error.code.name)
 
     def _shards(self) -> list[tuple[int, Shard]]:
-        found = ((index, self._ownership.get(index)) for index in range(self._cluster.state_partitions or 0))
+        found = ((index, self.ownership.get(index)) for index in range(self._cluster.state_partitions or 0))
         return [(index, owned.loaded) for index, owned in found if owned is not None]
 
 

@@ -131,7 +131,7 @@ class SimBroker:
             TRANSACTION_TOPIC: context.txn_coordinator.store,
             SHARE_TOPIC: context.share_coordinator,
         }
-        return owners[partition.topic]._ownership.get(partition.partition)
+        return owners[partition.topic].ownership.get(partition.partition)
 
     def start(self) -> None:
         """Begin the process; `serving` tells when it is there."""

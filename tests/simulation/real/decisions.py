@@ -98,7 +98,7 @@ def stale_decisions(kept: Decisions) -> list[str]:
 
 def stale_window(log: Any, leader_epoch: int) -> list[str]:
     segment = log.active_segment
-    epoch, max_size, latest, last_offset = segment._window
+    epoch, max_size, latest, last_offset = segment.window
     room = max_size - segment.size
     if epoch != leader_epoch or room <= 0:
         return []

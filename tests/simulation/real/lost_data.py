@@ -307,7 +307,7 @@ def followers_set_aside_what_an_unclean_election_gives_up(site):
 
 @script
 def followers_set_aside_under_a_controller_that_takes_no_reports(site):
-    site.patch(ControllerConfig, "_takes_reports", False)
+    site.patch(ControllerConfig, "takes_reports", False)
     site.begin()
     site.stop(2, 3, 1)
     site.wipe()
@@ -339,7 +339,7 @@ def an_unclean_election_deletes_nothing_above_a_stale_high_watermark(site):
 
 @script
 def followers_with_a_stale_high_watermark_set_aside_in_a_mixed_cluster(site):
-    site.patch(ControllerConfig, "_takes_reports", False)
+    site.patch(ControllerConfig, "takes_reports", False)
     site.begin()
     site.kill(1, 2, 3, 4)
     site.wipe()

@@ -69,14 +69,14 @@ def a_flush_syncs_nothing(patch: Patch) -> None:
 
 @mutation(Invariant.KEPT_DECISIONS, THREE_BROKERS)
 def a_window_outlasts_its_segment(patch: Patch) -> None:
-    open_window = LogSegment._open_window
+    open_window = LogSegment.open_window
 
     def wider(segment: Any, leader_epoch: int) -> None:
         open_window(segment, leader_epoch)
-        epoch, size, *others = segment._window
-        segment._window = epoch, 2 * size, *others
+        epoch, size, *others = segment.window
+        segment.window = epoch, 2 * size, *others
 
-    patch.setattr(LogSegment, "_open_window", wider)
+    patch.setattr(LogSegment, "open_window", wider)
 
 
 @mutation(Invariant.IDEMPOTENCE, ONE_BROKER)

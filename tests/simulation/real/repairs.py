@@ -387,7 +387,7 @@ def damage_that_only_a_seal_shows_outlasts_a_loss_of_power(site):
 @script
 def coordinators_load_again_after_a_repair_in_place(site):
     """Under a controller that takes no reports, the damaged replica stays the leader."""
-    site.patch(ControllerConfig, "_takes_reports", False)
+    site.patch(ControllerConfig, "takes_reports", False)
     _begin(site)
     for tp in (OFFSETS, TRANSACTIONS):
         leader = site.cluster.state_of(tp).leader
