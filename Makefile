@@ -39,7 +39,7 @@ size = ODRADEK_TEST_SIZE=$(or $(ODRADEK_TEST_SIZE),$(1))
 # Runs two commands side by side, and fails if one of them does.
 beside = $(1) & $(2); status=$$?; wait $$! || status=1; exit $$status
 # The code for Windows is checked apart, with a cache of its own.
-MYPY := $(BIN)/mypy && $(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32 -p odradek._platform
+MYPY := $(BIN)/mypy && $(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32 -p odradek.platform
 # Runs tests beside mypy, whose output appears only if it fails. The last line has the result of both.
 beside_mypy = @failed=; { $(MYPY); } >$(VENV)/mypy.log 2>&1 & $(1) || failed=pytest; \
 	wait $$! || { cat $(VENV)/mypy.log; failed="mypy$${failed:+ and $$failed}"; }; \
@@ -48,7 +48,7 @@ beside_mypy = @failed=; { $(MYPY); } >$(VENV)/mypy.log 2>&1 & $(1) || failed=pyt
 TIMES := --durations=15
 SINCE ?= HEAD
 UNIT_TESTS = $(call size,small) $(PYTEST) --tier default tests/unit
-FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*.py) tests/unit/log/test_partition_log.py
+FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*.py) tests/unit/log/partition/test_partition_log.py
 # Each of these targets runs one folder of tests, whatever their tiers. The help offers `make test-long` instead.
 SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
@@ -64,7 +64,7 @@ $(VENV)/bin/python:
 	@$(PYTHON) -c 'import venv, ensurepip' 2>/dev/null || { echo "odradek: $(PYTHON) has no venv module; on Debian: apt-get install python3-venv"; exit 1; }
 	$(PYTHON) -m venv $(VENV)
 
-BUILT_FROM := pyproject.toml hatch_build.py log/records/_walk.c log/records/_bulk.c
+BUILT_FROM := pyproject.toml hatch_build.py log/records/scan/walk.c log/records/scan/bulk.c
 
 $(VENV)/.dev: $(VENV)/bin/python $(BUILT_FROM)
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'
@@ -187,10 +187,10 @@ wheelhouse-if-used: $(VENV)/.dev
 
 cluster-up: wheelhouse-if-used
 	$(CLUSTER) up -d --build
-	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
+	@$(BIN)/python -m odradek.cli.cluster.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
 
 # BROKERS='0 2' is for these only: a mixed cluster stays.
-ROLLING = $(BIN)/python -m odradek.cli.rolling --bootstrap-server $(BOOTSTRAP) $(BROKERS:%=--broker %)
+ROLLING = $(BIN)/python -m odradek.cli.cluster.rolling --bootstrap-server $(BOOTSTRAP) $(BROKERS:%=--broker %)
 
 cluster-upgrade: wheelhouse-if-used
 	$(CLUSTER) build broker-0 broker-1 broker-2
@@ -199,7 +199,7 @@ cluster-upgrade: wheelhouse-if-used
 
 cluster-kafka: $(VENV)/.dev
 	cd docker && $(COMPOSE) -f docker-compose.kafka.yml up -d
-	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
+	@$(BIN)/python -m odradek.cli.cluster.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
 
 cluster-migration: wheelhouse-if-used
 	$(CLUSTER) build broker-0 broker-1 broker-2
@@ -210,14 +210,14 @@ cluster-monitoring: wheelhouse-if-used
 
 cluster-tiered: wheelhouse-if-used
 	$(CLUSTER) -f docker-compose.tiered.yml up -d --build
-	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
+	@$(BIN)/python -m odradek.cli.cluster.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
 	$(BIN)/odradek features enable tiered-storage --force --bootstrap-server $(BOOTSTRAP)
 
 # The same on SASL_SSL with users and ACLs; what clients need is in docker/security.
 cluster-secure: wheelhouse-if-used
 	export SECURITY_DIRECTORY=$(CURDIR)/docker/security; $(CLUSTER) -f docker-compose.secure.yml up -d --build
 	rm -rf docker/security && docker cp $$($(CLUSTER) -f docker-compose.secure.yml ps -q broker-0):/security/host docker/security
-	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP) --command-config docker/security/admin.properties
+	@$(BIN)/python -m odradek.cli.cluster.wait --brokers 3 --bootstrap-server $(BOOTSTRAP) --command-config docker/security/admin.properties
 
 cluster-spark:
 	$(CLUSTER) -f docker-compose.spark.yml build spark

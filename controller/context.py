@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 
-from odradek.controller._absences import Absences
-from odradek.controller._ballots import Ballots, Timing
+from odradek.controller.elections.absences import Absences
+from odradek.controller.elections.ballots import Ballots, Timing
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
-from odradek.controller.zk.payloads import BrokerInfo, PartitionState, ReplicaAssignment
+from odradek.controller.zk.znodes.payloads import BrokerInfo, PartitionState, ReplicaAssignment
 from odradek.log.topic_partition import TopicPartition
 
 _NOTHING = ReplicaAssignment(())

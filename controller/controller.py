@@ -13,37 +13,37 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from odradek.controller import gauges
-from odradek.controller._ballots import Timing
-from odradek.controller._departures import take_offline
-from odradek.controller._first_states import derive_partition_states, derive_replica_states
-from odradek.controller._replica_reports import elect_waiting
-from odradek.controller._restores import void_declared, void_remaining
-from odradek.controller._survey import Survey
-from odradek.controller._term import enqueue_in_term
-from odradek.controller.broker_changes import BrokerChanges
-from odradek.controller.broker_channels import BrokerChannels
+from odradek.controller.brokers.changes import BrokerChanges
+from odradek.controller.brokers.departures import take_offline
+from odradek.controller.brokers.missed_returns import make_up_for
+from odradek.controller.brokers.registration import Reregistration
+from odradek.controller.channel.interface import BrokerChannels
+from odradek.controller.channel.request_batch import RequestBatch, ResponseHandlers
 from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
-from odradek.controller.core import ControllerCore
-from odradek.controller.election_requests import LeaderElections
-from odradek.controller.event_manager import ControllerEventManager, ControllerState, Event
+from odradek.controller.elections.ballots import Timing
+from odradek.controller.events.core import ControllerCore
+from odradek.controller.events.manager import ControllerEventManager, ControllerState, Event
+from odradek.controller.events.survey import Survey
+from odradek.controller.events.term import enqueue_in_term
 from odradek.controller.features import AwaitFeatureVersion, Features
 from odradek.controller.incoming_requests import ControllerRequests
-from odradek.controller.isr_changes import IsrChanges
-from odradek.controller.missed_returns import make_up_for
-from odradek.controller.partition_state_machine import PartitionStateMachine
-from odradek.controller.reassignment import Reassignment
-from odradek.controller.registration import Reregistration
-from odradek.controller.replica_state_machine import ReplicaStateMachine
-from odradek.controller.request_batch import RequestBatch, ResponseHandlers
+from odradek.controller.partitions.election_requests import LeaderElections
+from odradek.controller.partitions.isr_changes import IsrChanges
+from odradek.controller.partitions.reassignment import Reassignment
+from odradek.controller.partitions.replica_reports import elect_waiting
+from odradek.controller.partitions.restores import void_declared, void_remaining
+from odradek.controller.state_machines.first_states import derive_partition_states, derive_replica_states
+from odradek.controller.state_machines.partitions import PartitionStateMachine
+from odradek.controller.state_machines.replicas import ReplicaStateMachine
 from odradek.controller.states import PartitionReplica
-from odradek.controller.topic_changes import TopicChanges
-from odradek.controller.topic_deletion import TopicDeletion
-from odradek.controller.zk import paths
-from odradek.controller.zk.access import ControllerMovedError
+from odradek.controller.topics.changes import TopicChanges
+from odradek.controller.topics.deletion import TopicDeletion
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.payloads import BrokerInfo, PayloadError
 from odradek.controller.zk.session import ChildHandler, DataHandler, SessionExpiredError, SessionHandler
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.access import ControllerMovedError
+from odradek.controller.zk.znodes.payloads import BrokerInfo, PayloadError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrResponse

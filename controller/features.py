@@ -6,10 +6,10 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from odradek.controller.core import ControllerCore
+from odradek.controller.events.core import ControllerCore
 from odradek.controller.feature_levels import FEATURES, IMPLIED, KAFKA4, lacking_message
-from odradek.controller.reassignment import PartitionError
-from odradek.controller.zk.payloads import FeatureZnode
+from odradek.controller.partitions.reassignment import PartitionError
+from odradek.controller.zk.znodes.payloads import FeatureZnode
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey
 

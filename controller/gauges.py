@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from odradek.controller.context import ControllerContext
-from odradek.controller.event_manager import ControllerState
+from odradek.controller.events.manager import ControllerState
 from odradek.controller.states import ReplicaStatus
 
 if TYPE_CHECKING:

@@ -12,28 +12,27 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
-from odradek.controller._drains import Plan
-from odradek.controller._move_plans import DroppedLeaders
-from odradek.controller._preferred import PreferredElection
-from odradek.controller._reply import Reply
-from odradek.controller._series import Series
-from odradek.controller._shutdowns import Shutdown
-from odradek.controller._term import enqueue_in_term
-from odradek.controller.broker_changes import BrokerChanges
+from odradek.controller.brokers.changes import BrokerChanges
+from odradek.controller.brokers.shutdowns import Shutdown
 from odradek.controller.context import ControllerContext
-from odradek.controller.core import ControllerCore
-from odradek.controller.election_requests import ElectionResult, ElectionType, LeaderElections
-from odradek.controller.event_manager import ControllerState
+from odradek.controller.events.core import ControllerCore
+from odradek.controller.events.drains import Plan
+from odradek.controller.events.manager import ControllerState
+from odradek.controller.events.reply import Reply
+from odradek.controller.events.series import Series
+from odradek.controller.events.term import enqueue_in_term
 from odradek.controller.features import Features, FeatureUpdate
-from odradek.controller.isr_changes import IsrChanges
-from odradek.controller.reassignment import PartitionError, Reassignment
-from odradek.controller.zk.access import ControllerMovedError
-from odradek.controller.zk.payloads import ReplicaAssignment
+from odradek.controller.partitions.election_requests import ElectionResult, ElectionType, LeaderElections
+from odradek.controller.partitions.isr_changes import IsrChanges
+from odradek.controller.partitions.move_plans import DroppedLeaders
+from odradek.controller.partitions.preferred import PreferredElection
+from odradek.controller.partitions.reassignment import PartitionError, Reassignment
 from odradek.controller.zk.session import SessionExpiredError
+from odradek.controller.zk.znodes.access import ControllerMovedError
+from odradek.controller.zk.znodes.payloads import ReplicaAssignment
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._machine_tags import StoppingBrokers
-from odradek.network.protocol._replica_tags import carried
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.machine_tags import StoppingBrokers
 from odradek.network.protocol.messages.allocate_producer_ids import (
     AllocateProducerIdsRequest,
     AllocateProducerIdsResponse,
@@ -61,6 +60,7 @@ from odradek.network.protocol.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
+from odradek.network.protocol.replica_tags import carried
 
 logger = logging.getLogger("controller.incoming_requests")
 

@@ -26,7 +26,7 @@ RUN install -D -m 755 -t /opt/odradek/docker /src/docker/entrypoint.py /src/dock
 RUN cd /opt/odradek/lib/python3*/site-packages && python=/opt/odradek/bin/python \
     && if ! $python -c 'import odradek.log.records._walk' 2>/dev/null; then \
         eval "$FETCH_COMPILER" \
-        && cc -O2 -shared -fPIC -I"$include" odradek/log/records/_walk.c -o odradek/log/records/_walk.abi3.so \
+        && cc -O2 -shared -fPIC -I"$include" odradek/log/records/scan/walk.c -o odradek/log/records/_walk.abi3.so \
         && $python -c 'import odradek.log.records._walk'; \
     fi
 # 20 MB of symbols that only a debugger needs. A build without an index keeps them if the base image has no strip.
@@ -35,7 +35,7 @@ RUN cd /opt/odradek/lib/python3*/site-packages \
     && /opt/odradek/bin/python -c 'import zstandard, lz4.block, lz4.frame, msgpack, cryptography.x509, re2'
 # 18 MB that a broker never loads.
 RUN cd /opt/odradek/lib/python3*/site-packages && rm -rf kazoo/tests zstandard/_cffi.* \
-    && find odradek/spark_jobs odradek/_chaos odradek/_platform/windows odradek/testing pygments markdown_it \
+    && find odradek/spark_jobs odradek/pytest_plugin/chaos odradek/platform/windows odradek/testing pygments markdown_it \
         -name __pycache__ -prune -exec rm -rf {} +
 
 # The Compose cluster runs this stage: it names its volumes, and `down` would leave anonymous ones behind.

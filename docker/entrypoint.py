@@ -13,8 +13,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from odradek.container import start
+from odradek.container.configuration.names import PREFIX, is_key, key_of
 from odradek.container.layout import Layout
-from odradek.container.names import PREFIX, is_key, key_of
 from odradek.log.files.properties_text import parse_properties
 
 MOUNTED = Path(os.environ.get("ODRADEK_MOUNTED", "/etc/odradek/server.properties"))
@@ -36,7 +36,7 @@ def properties(environment: Mapping[str, str], mounted: str) -> str:
 
 def log_directory(volume: Path) -> Path:
     """The log directory in a volume. Exits if there are two."""
-    from odradek.container import volumes
+    from odradek.container.configuration import volumes
     from odradek.container.plan import RefusedError
 
     try:

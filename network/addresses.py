@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from odradek._platform.sockets import REUSE_ADDRESS
+from odradek.platform.sockets import REUSE_ADDRESS
 
 AddressInfo = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
 

@@ -11,9 +11,9 @@ import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from odradek.network.java_regex.pattern import PatternError, compile_java
+from odradek.network.inputs.java_regex import PatternError, compile_java
+from odradek.network.inputs.text_files import read_text
 from odradek.network.sasl.java_options import java_property
-from odradek.network.text_files import read_text
 
 PROVIDERS = "config.providers"
 _ALLOWED_CLASSES = "org.apache.kafka.automatic.config.providers"

@@ -20,29 +20,29 @@ def main() -> None:
 
     if problem := unsupported_platform():
         sys.exit(f"odradek: {problem}")
-    from odradek._platform import deny_others
+    from odradek.platform import deny_others
 
     if sys.argv[1:3] not in _WRITE_PROGRAMS:
         deny_others()
     if sys.argv[1:2] == ["_template"]:
-        from odradek.dev._template.serving import exit_if_threaded
+        from odradek.dev.children.template.serving import exit_if_threaded
 
         exit_if_threaded()  # before the imports, for which the first cluster waits
-        from odradek.cli._services.template import run_template
+        from odradek.cli.servers.template import run_template
 
         run_template(int(sys.argv[2]))
-    from odradek.dev.parent import end_with_parent
+    from odradek.dev.children.parent import end_with_parent
 
     is_child = end_with_parent()
-    from odradek._platform.streams import prepare_streams
+    from odradek.platform.streams import prepare_streams
 
     prepare_streams()
     if is_child and sys.argv[1:2] == ["_server-process"]:
-        from odradek.cli._services.server import run_for_supervisor
+        from odradek.cli.servers.server import run_for_supervisor
 
         sys.exit(run_for_supervisor(*sys.argv[2:]))
     if is_child and sys.argv[1:2] == ["_dev-server"]:
-        from odradek.cli._services.server import run_for_dev
+        from odradek.cli.servers.server import run_for_dev
 
         sys.exit(run_for_dev(*sys.argv[2:]))
     from odradek.cli.main import main as run

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from odradek._platform import ALTERNATIVE
+from odradek.platform import ALTERNATIVE
 
 
 class ClusterError(Exception):

@@ -8,7 +8,7 @@ if __name__ == "__main__":
 
     from pyspark import daemon
 
-    from odradek.spark_jobs._garbage import freeze_imports
+    from odradek.spark_jobs.workers.garbage import freeze_imports
 
     for name in ("worker", "sql.worker.plan_data_source_read", "sql.worker.write_into_data_source"):
         importlib.import_module(f"pyspark.{name}")

@@ -10,32 +10,32 @@ import click
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
-from odradek.spark_jobs._driver.batches import with_defaults
-from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.session import Files
-from odradek.spark_jobs._offsets.position import INITIAL, Position
-from odradek.spark_jobs._offsets.resolve import earliest
-from odradek.spark_jobs._pyspark.interpreter import use_drivers_python
-from odradek.spark_jobs._reading.packing import unpacked
-from odradek.spark_jobs._reading.stream import StreamPlanner
-from odradek.spark_jobs._reading.tasks import tasks
-from odradek.spark_jobs._settings.options import ReadOptions
-from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
-from odradek.spark_jobs.compat import ReadAllAvailable
+from odradek.spark_jobs.connector.cluster import ClusterMetadata, data_loss_reporter
+from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
+from odradek.spark_jobs.connector.offsets.resolve import earliest
+from odradek.spark_jobs.connector.patches.interpreter import use_drivers_python
+from odradek.spark_jobs.connector.reading.packing import unpacked
+from odradek.spark_jobs.connector.reading.stream import StreamPlanner
+from odradek.spark_jobs.connector.reading.tasks import tasks
+from odradek.spark_jobs.driver.batches import with_defaults
+from odradek.spark_jobs.driver.checkpoint import Checkpoint
+from odradek.spark_jobs.driver.session import Files
 from odradek.spark_jobs.jobs.table import checkpoint_name
-from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.schemas._outages import open_for_query
-from odradek.spark_jobs.schemas.apply import asks_for_decimals
-from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._contract import check_values
-from odradek.spark_jobs.tables._layout import layout_of, split_columns
-from odradek.spark_jobs.tables._progress import locate
-from odradek.spark_jobs.tables._tail import Decoding, read_tail
-from odradek.spark_jobs.tables._views import open_view
-from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues
-from odradek.spark_jobs.tables.formats import Table
-from odradek.spark_jobs.tables.jars import DELTA, ICEBERG
+from odradek.spark_jobs.options.checks import OptionError
+from odradek.spark_jobs.options.read import ReadOptions
+from odradek.spark_jobs.schemas.decoding import asks_for_decimals
+from odradek.spark_jobs.schemas.outages import open_for_query
+from odradek.spark_jobs.spark_versions import ReadAllAvailable
+from odradek.spark_jobs.tables import schema as c
+from odradek.spark_jobs.tables.columns.decoding import JsonValues, RawValues, RegistryValues
+from odradek.spark_jobs.tables.columns.layout import layout_of, split_columns
+from odradek.spark_jobs.tables.formats.table import Table
+from odradek.spark_jobs.tables.jars.selection import DELTA, ICEBERG
+from odradek.spark_jobs.tables.progress import locate
 from odradek.spark_jobs.tables.sql import SUBSTITUTION, configured, quoted
+from odradek.spark_jobs.tables.tail import Decoding, read_tail
+from odradek.spark_jobs.tables.views import open_view
+from odradek.spark_jobs.tables.writing.contract import check_values
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 

@@ -15,9 +15,9 @@ from typing import Any
 
 from pyspark.sql.streaming.listener import StreamingQueryListener
 
-from odradek.spark_jobs._offsets.planning import GROUP_REPORT, OffsetJson, Offsets, to_json
-from odradek.spark_jobs._offsets.position import Position
-from odradek.spark_jobs._settings.options import Partition
+from odradek.spark_jobs.connector.offsets.planning import GROUP_REPORT, OffsetJson, Offsets, to_json
+from odradek.spark_jobs.connector.offsets.position import Position
+from odradek.spark_jobs.options.read import Partition
 
 logger = logging.getLogger("spark_jobs.lag")
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from odradek.spark_jobs._settings.options import Partition
 from odradek.spark_jobs.lag import LagListener, SourceLag
+from odradek.spark_jobs.options.read import Partition
 
 # Series of partitions in one answer; the rest is left out and counted.
 MAX_PARTITIONS = 10_000

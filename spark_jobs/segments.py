@@ -12,25 +12,18 @@ from typing import TYPE_CHECKING
 
 from pyspark.sql.types import StructType
 
-from odradek.spark_jobs._garbage import freeze_imports
-from odradek.spark_jobs._reading.pushdown import FilteredReader
-from odradek.spark_jobs._reading.row_filter import RowFilter
-from odradek.spark_jobs._reading.tasks import check_columns, spark_schema
-from odradek.spark_jobs._settings.options import (
-    Subscription,
-    flag,
-    positive,
-    read_columns,
-    reads_committed,
-    subscription,
-)
-from odradek.spark_jobs.compat import DataSource, DataSourceReader, InputPartition
-from odradek.spark_jobs.option_table import OptionError, check_definition, check_read
+from odradek.spark_jobs.connector.reading.pushdown import FilteredReader
+from odradek.spark_jobs.connector.reading.row_filter import RowFilter
+from odradek.spark_jobs.connector.reading.tasks import check_columns, spark_schema
+from odradek.spark_jobs.options.checks import OptionError, check_definition, check_read
+from odradek.spark_jobs.options.read import Subscription, flag, positive, read_columns, reads_committed, subscription
+from odradek.spark_jobs.spark_versions import DataSource, DataSourceReader, InputPartition
+from odradek.spark_jobs.workers.garbage import freeze_imports
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from odradek.spark_jobs._reading.segment_files import Piece
+    from odradek.spark_jobs.connector.reading.segment_files import Piece
 
 FORMAT = "odradek-segments"
 PIECE_BYTES = 64 * 1024 * 1024
@@ -111,7 +104,7 @@ class SegmentsReader(FilteredReader):
             self._enable_pushdown()
 
     def partitions(self) -> Sequence[InputPartition]:
-        from odradek.spark_jobs._reading.segment_files import one_each, partition_directories, plan_partition
+        from odradek.spark_jobs.connector.reading.segment_files import one_each, partition_directories, plan_partition
 
         options = self._options
         found = one_each(partition_directories(options.paths))
@@ -127,7 +120,7 @@ class SegmentsReader(FilteredReader):
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         if not isinstance(partition, PiecePartition):  # Spark makes one of its own where there is nothing to read
             return iter(())
-        from odradek.spark_jobs._reading.segment_files import read_piece
+        from odradek.spark_jobs.connector.reading.segment_files import read_piece
 
         options = self._options
         batches = read_piece(

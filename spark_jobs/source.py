@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Any
 
 from pyspark.sql.types import StructType
 
-from odradek.spark_jobs._garbage import freeze_imports
-from odradek.spark_jobs._reading.refused import RefusedStream
-from odradek.spark_jobs._reading.tasks import check_columns, spark_schema
-from odradek.spark_jobs._settings.options import ReadOptions, columns_of
-from odradek.spark_jobs.compat import DataSource, DataSourceReader, register_source, require_pushdown
-from odradek.spark_jobs.option_table import OptionError, check_definition, check_names, check_read, ignored_options
+from odradek.spark_jobs.connector.reading.refused import RefusedStream
+from odradek.spark_jobs.connector.reading.tasks import check_columns, spark_schema
+from odradek.spark_jobs.options.checks import OptionError, check_definition, check_names, check_read, ignored_options
+from odradek.spark_jobs.options.read import ReadOptions, columns_of
+from odradek.spark_jobs.spark_versions import DataSource, DataSourceReader, register_source, require_pushdown
+from odradek.spark_jobs.workers.garbage import freeze_imports
 
 if TYPE_CHECKING:
     from pyspark.sql import SparkSession
@@ -53,7 +53,7 @@ class OdradekDataSource(DataSource):
         return spark_schema(ReadOptions.parse(options, streaming=False).columns)
 
     def reader(self, schema: StructType) -> DataSourceReader:
-        from odradek.spark_jobs._reading.batch import OdradekReader
+        from odradek.spark_jobs.connector.reading.batch import OdradekReader
 
         freeze_imports()
         check_read(self.options, FORMAT)
@@ -62,7 +62,7 @@ class OdradekDataSource(DataSource):
 
     def streamReader(self, schema: StructType) -> Any:
         try:
-            from odradek.spark_jobs._reading.stream import OdradekStreamReader
+            from odradek.spark_jobs.connector.reading.stream import OdradekStreamReader
 
             freeze_imports()
             check_read(self.options, FORMAT)
@@ -74,14 +74,14 @@ class OdradekDataSource(DataSource):
             return RefusedStream(error)
 
     def writer(self, schema: StructType, overwrite: bool) -> Any:
-        from odradek.spark_jobs._writing.sink import OdradekWriter
+        from odradek.spark_jobs.connector.writing.sink import OdradekWriter
 
         _warn_of_ignored(self.options, "W")
         _warn_of_spelling(schema)
         return OdradekWriter(dict(self.options), schema, overwrite)
 
     def streamWriter(self, schema: StructType, overwrite: bool) -> Any:
-        from odradek.spark_jobs._writing.sink import OdradekStreamWriter
+        from odradek.spark_jobs.connector.writing.sink import OdradekStreamWriter
 
         _warn_of_ignored(self.options, "W")
         _warn_of_spelling(schema)
@@ -120,14 +120,14 @@ def register(spark: SparkSession, *, pushdown: bool = False) -> None:
     On a local master without a configured interpreter, they then run with the driver's Python.
     ``pushdown`` also turns Spark's filter pushdown on, for the reads that set the option ``odradek.single.query``.
     """
-    from odradek.spark_jobs._pyspark.column_checks import check_columns_at_once
-    from odradek.spark_jobs._pyspark.interpreter import replace_found_source, use_drivers_python
-    from odradek.spark_jobs._pyspark.jvm_log import hide_replacement_warning
-    from odradek.spark_jobs._pyspark.py_files import archive_on_python_path
-    from odradek.spark_jobs._pyspark.save_mode import append_by_default
-    from odradek.spark_jobs._pyspark.stopped_writes import abort_stopped_writes
-    from odradek.spark_jobs._pyspark.stream_start import check_streams_at_start
-    from odradek.spark_jobs._pyspark.threads import activated, write_from_any_thread
+    from odradek.spark_jobs.connector.patches.column_checks import check_columns_at_once
+    from odradek.spark_jobs.connector.patches.interpreter import replace_found_source, use_drivers_python
+    from odradek.spark_jobs.connector.patches.jvm_log import hide_replacement_warning
+    from odradek.spark_jobs.connector.patches.py_files import archive_on_python_path
+    from odradek.spark_jobs.connector.patches.save_mode import append_by_default
+    from odradek.spark_jobs.connector.patches.stopped_writes import abort_stopped_writes
+    from odradek.spark_jobs.connector.patches.stream_start import check_streams_at_start
+    from odradek.spark_jobs.connector.patches.threads import activated, write_from_any_thread
     from odradek.spark_jobs.segments import SegmentsDataSource
 
     use_drivers_python()

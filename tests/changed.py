@@ -13,8 +13,10 @@ from tests import long, tiers
 from tests.support.paths import ROOT
 
 _HOUSE = "unit/test_house.py"
-_PAGES = "site unit/broker/test_documentation.py unit/spark_jobs/test_options.py unit/test_tiers.py"
-_REQUESTS = f"{_HOUSE} unit/test_request_path.py contract"
+_PAGES = (
+    "site unit/broker/config/test_documentation.py unit/spark_jobs/options/test_options.py unit/tooling/test_tiers.py"
+)
+_REQUESTS = f"{_HOUSE} unit/benchmarks/test_request_path.py contract"
 _NAMES = "installation/test_interface.py"
 _PROTOCOL = f"{_REQUESTS} unit/broker unit/network site"
 _CLUSTERS = "unit/test_*.py unit/dev cluster"
@@ -27,25 +29,25 @@ COVERED_BY = {
     "broker/api/": f"{_PROTOCOL} simulation",
     "broker/config/": f"{_REQUESTS} {_NAMES} unit/broker simulation",
     "broker/console/": f"{_HOUSE} {_NAMES} unit/broker/console",
-    "broker/groups/": f"{_REQUESTS} unit/broker/groups unit/broker/turns clients simulation",
+    "broker/coordinators/groups/": f"{_REQUESTS} unit/broker/coordinators/groups unit/broker/requests clients simulation",
     "broker/replication/": f"{_REQUESTS} unit/broker cluster simulation",
     "controller/": f"{_HOUSE} unit/controller cluster simulation",
-    "docker/": "unit/container unit/test_manifests.py site",
+    "docker/": "unit/container unit/container/test_manifests.py site",
     "docs/": _PAGES,
     "examples/": "site installation/test_example.py",
     "log/": f"{_REQUESTS} unit/log unit/broker/replication simulation",
     "network/": f"{_REQUESTS} unit/network",
     "network/protocol/": _PROTOCOL,
     "odradek/": _CLUSTERS,
-    "odradek/_chaos/": _CHAOS,
-    "odradek/_platform/": f"{_CLUSTERS} {_REQUESTS} unit/log unit/network unit/cli",
-    "odradek/_registry/": f"{_HOUSE} registry",
+    "odradek/pytest_plugin/chaos/": _CHAOS,
+    "odradek/platform/": f"{_CLUSTERS} {_REQUESTS} unit/log unit/network unit/cli",
+    "odradek/registry/": f"{_HOUSE} registry",
     "odradek/cli/": f"{_HOUSE} {_NAMES} unit/cli contract/test_*command*.py",
-    "odradek/cli/_kafka_tools/": f"{_HOUSE} unit/container",
+    "odradek/container/": f"{_HOUSE} unit/container",
     "odradek/client/": f"{_HOUSE} unit/client client",
     "odradek/container/": f"{_HOUSE} unit/container",
-    "odradek/dev/_faults/": f"{_CHAOS} cluster/test_injected_faults.py",
-    "odradek/pytest_plugin.py": _CHAOS,
+    "odradek/dev/faults/": f"{_CHAOS} cluster/test_injected_faults.py",
+    "odradek/pytest_plugin/__init__.py": _CHAOS,
     "odradek/schemas/": f"{_HOUSE} unit/schemas unit/spark_jobs",
     "spark_jobs/": f"{_HOUSE} {_NAMES} unit/spark_jobs spark contract/test_spark_*.py",
     "tests/golden/": ".",
@@ -61,24 +63,24 @@ LONG_SUITES = {
     "broker/ controller/ log/ network/ spark_jobs/ timer/ odradek/schemas/": "generated",
     "broker/ controller/ log/ timer/": "cluster simulation",
     "broker/ network/": "contract",
-    "controller/ broker/replication/ broker/coordinator/ broker/groups/ broker/share/ broker/transactions/":
+    "controller/ broker/replication/ broker/coordinators/ broker/coordinators/groups/ broker/share_partitions/ broker/coordinators/transactions/":
         "mixed campaign",
-    "broker/api/ broker/requests/ broker/turns/ network/protocol/ network/client/ odradek/client/":
+    "broker/api/ broker/requests/ broker/requests/ network/protocol/ network/client/ odradek/client/":
         "clients differential applications",
     "log/ network/": "bulk fallback reference faults fuzz",
-    "log/_disk.py log/_directory/ log/files/ network/server/ odradek/dev/ odradek/_processes/": "macos windows",
-    "odradek/_platform/ tests/windows/": "windows",
-    "broker/_tiering/ log/_remote/ odradek/cli/_remote/": "tiering",
+    "odradek/platform/disk.py log/directory/ log/files/ network/server/ odradek/dev/ odradek/processes/": "macos windows",
+    "odradek/platform/ tests/windows/": "windows",
+    "broker/tiering/ log/remote/ odradek/cli/remote/": "tiering",
     "controller/zk/": "zookeeper",
     "broker/console/": "console",
     "odradek/": "cluster installation",
     "examples/": "installation",
     "odradek/cli/": "clients operations",
-    "odradek/_registry/ odradek/schemas/ odradek/cli/_schemas/": "registry",
+    "odradek/registry/ odradek/schemas/ odradek/cli/schemas/": "registry",
     "spark_jobs/ odradek/schemas/": "spark spark-tables spark-versions",
     "spark_jobs/": "clients",
     "docker/ odradek/container/": "container docker migration",
-    "odradek/cli/_kafka_tools/": "container",
+    "odradek/container/": "container",
     "compose.yaml .dockerignore docker/ docs/start/compose.md": "first-hour",
     "README.md docs/ docker/monitoring/": "operations site",
     "pyproject.toml hatch_build.py .editable tests/constraints.txt": "dependencies installation",

@@ -10,7 +10,7 @@ import time
 from functools import partial
 from typing import Protocol
 
-from odradek.timer._never import is_never
+from odradek.timer.never import is_never
 
 
 class Clock(Protocol):

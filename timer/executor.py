@@ -8,8 +8,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
-from odradek.timer._spares import Spares
 from odradek.timer.clock import SystemClock
+from odradek.timer.spares import Spares
 from odradek.timer.worker import Worker, Workers
 
 logger = logging.getLogger("timer.executor")

@@ -1,5 +1,5 @@
 """The workload matrix: `python -m benchmarks.matrix --help`."""
 
-from benchmarks.matrix._command import main
+from benchmarks.matrix.command import main
 
 __all__ = ["main"]

@@ -1,1 +1,1 @@
-"""The administration of configs, which the request handlers, the command line and the console share."""
+"""Creates, grows and deletes topics, and changes configs, for the handlers, the command line and the console."""

@@ -11,26 +11,26 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from odradek.broker.config._tiering import is_tiered, refuse_internal
-from odradek.broker.config.broker_keys import BROKER_KEYS
-from odradek.broker.config.client_metrics_keys import check_value_types, without_empty_match
-from odradek.broker.config.dynamic_checks import CheckListener, validate_default, validate_own
-from odradek.broker.config.group_keys import group_warnings, validate_group_overrides
+from odradek.broker.config.dynamic.checks import CheckListener, validate_default, validate_own
+from odradek.broker.config.group_config import group_warnings, validate_group_overrides
 from odradek.broker.config.kafka4 import NEEDS_KAFKA4, never
-from odradek.broker.config.keys import ConfigError, ConfigType, ForbiddenConfigError
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.client_metrics import check_value_types, without_empty_match
+from odradek.broker.config.keys.definition import ConfigError, ConfigType, ForbiddenConfigError
+from odradek.broker.config.keys.topic import TOPIC_KEYS
+from odradek.broker.config.tiering import is_tiered, refuse_internal
 from odradek.broker.config.topic_config import validate_topic_overrides
-from odradek.broker.config.topic_keys import TOPIC_KEYS
-from odradek.broker.groups.consumer.config import is_enabled
-from odradek.broker.telemetry.match import MatchError
-from odradek.broker.telemetry.subscriptions import Subscription
-from odradek.controller.zk import paths
-from odradek.controller.zk.configs import ANY_VERSION, without_conflict
+from odradek.broker.coordinators.groups.consumer.config import is_enabled
+from odradek.broker.monitoring.telemetry.match import MatchError
+from odradek.broker.monitoring.telemetry.subscriptions import Subscription
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.configs import ANY_VERSION, without_conflict
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
+    from odradek.broker.config.dynamic.stored_passwords import StoredPasswords
     from odradek.broker.config.kafka_config import KafkaConfig
-    from odradek.broker.config.stored_passwords import StoredPasswords
-    from odradek.controller.zk.admin import AdminZkClient
+    from odradek.controller.topics.admin import AdminZkClient
     from odradek.controller.zk.client import ZkClient
 
 logger = logging.getLogger("broker.config.admin")

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import logging
 
-from odradek.broker._client_errors import client_error_of
+from odradek.broker.cluster.zookeeper_errors import client_error_of
 from odradek.broker.quotas.alteration import alter
-from odradek.broker.requests._holds.changes import once_applied
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.cluster_action import require_cluster
+from odradek.broker.requests.holds.changes import once_applied
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.controller.zk.configs import without_conflict
+from odradek.controller.zk.znodes.configs import without_conflict
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_client_quotas import (

@@ -8,8 +8,8 @@ from __future__ import annotations
 from functools import partial
 
 from odradek.broker.admin.configs import CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
-from odradek.broker.requests._holds.changes import once_configured
-from odradek.broker.requests.config_resources import alter_each, altered, authorize_alter_configs
+from odradek.broker.requests.checks.config_resources import alter_each, altered, authorize_alter_configs
+from odradek.broker.requests.holds.changes import once_configured
 from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -6,7 +6,7 @@ refused (KIP-903).
 
 from __future__ import annotations
 
-from odradek.broker.requests.cluster_action import require_broker
+from odradek.broker.requests.checks.cluster_action import require_broker
 from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest

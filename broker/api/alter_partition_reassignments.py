@@ -7,7 +7,7 @@ Versions: 1 the request may forbid changes of the replication factor (KIP-860).
 
 from __future__ import annotations
 
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

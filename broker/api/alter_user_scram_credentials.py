@@ -5,12 +5,12 @@ Every broker hears of the change by the config notification and checks the next 
 
 from __future__ import annotations
 
-from odradek.broker.requests._holds.changes import once_applied
-from odradek.broker.requests.cluster_action import require_cluster
-from odradek.broker.requests.controller_only import require_controller
+from odradek.broker.requests.checks.cluster_action import require_cluster
+from odradek.broker.requests.checks.controller_only import require_controller
+from odradek.broker.requests.holds.changes import once_applied
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.broker.security.scram_changes import alter
+from odradek.broker.security.sasl.scram_changes import alter
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_user_scram_credentials import (

@@ -13,10 +13,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from odradek.broker.config.kafka4 import consumer_protocol_switch
-from odradek.broker.groups.consumer.assignors.spec import Partitions
-from odradek.broker.groups.consumer.describe import ConsumerMemberDescription
-from odradek.broker.groups.consumer.model import by_topic
-from odradek.broker.requests.group_checks import group_operations, may
+from odradek.broker.coordinators.groups.assignment.assignors.spec import Partitions
+from odradek.broker.coordinators.groups.assignment.model import by_topic
+from odradek.broker.coordinators.groups.consumer.describe import ConsumerMemberDescription
+from odradek.broker.requests.checks.groups import group_operations, may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey

@@ -10,12 +10,12 @@ Versions: 1 subscriptions by regular expression, and member ids that the client 
 from __future__ import annotations
 
 from odradek.broker.config.kafka4 import consumer_protocol_switch
-from odradek.broker.groups._presence import Sign
-from odradek.broker.groups.consumer.model import by_topic, from_topics
-from odradek.broker.groups.consumer.requests import HeartbeatRequest, HeartbeatResult
-from odradek.broker.requests._access import require
-from odradek.broker.requests.group_checks import java_address, may, require_group
-from odradek.broker.requests.kafka4 import refuse_disabled
+from odradek.broker.coordinators.groups.assignment.model import by_topic, from_topics
+from odradek.broker.coordinators.groups.consumer.requests import HeartbeatRequest, HeartbeatResult
+from odradek.broker.coordinators.groups.presence import Sign
+from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.checks.groups import java_address, may, require_group
+from odradek.broker.requests.checks.kafka4 import refuse_disabled
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey

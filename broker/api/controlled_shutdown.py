@@ -6,7 +6,7 @@ Versions: 1 a client id in the header; 2 the broker's epoch, by which a request 
 
 from __future__ import annotations
 
-from odradek.broker.requests.cluster_action import require_broker
+from odradek.broker.requests.checks.cluster_action import require_broker
 from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest

@@ -8,10 +8,10 @@ USER (KIP-373).
 
 from __future__ import annotations
 
-from odradek.broker.requests.acl_codes import check_codes
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.acl_codes import check_codes
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.acls import ANY, LITERAL, MATCH, Binding, Entry, Pattern
+from odradek.broker.security.acl.bindings import ANY, LITERAL, MATCH, Binding, Entry, Pattern
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode

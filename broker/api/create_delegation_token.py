@@ -6,11 +6,11 @@ for it (KIP-373).
 
 from __future__ import annotations
 
-from odradek.broker.requests.group_checks import may
+from odradek.broker.requests.checks.groups import may
+from odradek.broker.requests.checks.token_callers import caller_of, require_proof, require_tokens
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.requests.token_callers import caller_of, require_proof, require_tokens
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.security.tokens.token import Principal
+from odradek.broker.security.token import Principal
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_delegation_token import (

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections import Counter
 from functools import partial
 
-from odradek.broker.requests.controller_only import require_controller
+from odradek.broker.admin.topics import free
+from odradek.broker.requests.checks.controller_only import require_controller
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.topics.topic_admin import free
-from odradek.controller.zk import paths
 from odradek.controller.zk.session import SessionExpiredError
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import (

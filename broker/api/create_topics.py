@@ -14,13 +14,13 @@ from __future__ import annotations
 from collections import Counter
 from functools import partial
 
-from odradek.broker.config.view import Source
-from odradek.broker.requests._access import may_create_topic
-from odradek.broker.requests.controller_only import require_controller
-from odradek.broker.requests.group_checks import may
+from odradek.broker.admin.topics import free
+from odradek.broker.config.dynamic.view import Source
+from odradek.broker.requests.checks.access import may_create_topic
+from odradek.broker.requests.checks.controller_only import require_controller
+from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.topics.topic_admin import free
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import (

@@ -8,12 +8,11 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
 
 from __future__ import annotations
 
-from odradek.broker.replication._health import only_copies
+from odradek.broker.replication.health import only_copies
 from odradek.broker.replication.results import DeleteRecordsResult
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import GivenUp, GiveUp, carried, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_records import (
@@ -22,6 +21,7 @@ from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsResponse,
     DeleteRecordsTopicResult,
 )
+from odradek.network.protocol.replica_tags import GivenUp, GiveUp, carried, tags_of
 
 
 def _error_form(call: Call[DeleteRecordsRequest], code: ErrorCode, message: str | None) -> DeleteRecordsResponse:

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from odradek.broker.requests.group_checks import error_fields, require_group, topic_error
-from odradek.broker.requests.kafka4 import require_kafka4
+from odradek.broker.requests.checks.groups import error_fields, require_group, topic_error
+from odradek.broker.requests.checks.kafka4 import require_kafka4
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from odradek.broker.coordinators.share.wire import DELETE
+from odradek.broker.requests.checks.share_state import error_form, serve
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.requests.share_state import error_form, serve
-from odradek.broker.share.state.wire import DELETE
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.delete_share_group_state import DeleteShareGroupStateRequest
 

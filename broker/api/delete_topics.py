@@ -12,11 +12,11 @@ from __future__ import annotations
 
 from functools import partial
 
-from odradek.broker.requests.controller_only import require_controller
-from odradek.broker.requests.group_checks import topic_error
+from odradek.broker.admin.topics import free
+from odradek.broker.requests.checks.controller_only import require_controller
+from odradek.broker.requests.checks.groups import topic_error
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.broker.topics.topic_admin import free
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.delete_topics import (

@@ -9,10 +9,10 @@ USER (KIP-373).
 
 from __future__ import annotations
 
-from odradek.broker.requests.acl_codes import check_codes, filter_of
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.acl_codes import check_codes, filter_of
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.acls import ANY, LITERAL
+from odradek.broker.security.acl.bindings import ANY, LITERAL
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -7,10 +7,10 @@ Versions: 1 flexible.
 
 from __future__ import annotations
 
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.quotas.stored import CLIENT_ID, IP, USER, Match, read_quotas
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.broker.security.client_quotas import CLIENT_ID, IP, USER, Match, read_quotas
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_client_quotas import (

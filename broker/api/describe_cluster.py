@@ -6,20 +6,20 @@ brokers on request (KIP-1073): there are none, as a broker's registration ends w
 
 from __future__ import annotations
 
-from odradek.broker.requests._access import operations_on_cluster
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.access import operations_on_cluster
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, NOT_ASKED, Operation, ResourceType
-from odradek.controller.zk._machines import processes_beside
-from odradek.network.protocol._machine_tags import Machine, WhichMachine
-from odradek.network.protocol._replica_tags import TAG, is_tagged, tags_of
+from odradek.controller.zk.znodes.machines import processes_beside
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.machine_tags import Machine, WhichMachine
 from odradek.network.protocol.messages.describe_cluster import (
     DescribeClusterBroker,
     DescribeClusterRequest,
     DescribeClusterResponse,
 )
+from odradek.network.protocol.replica_tags import TAG, is_tagged, tags_of
 
 _BROKERS, _CONTROLLERS = 1, 2
 

@@ -17,15 +17,15 @@ from odradek.broker.admin.configs import (
     LOGGER_RESOURCE,
     TOPIC_RESOURCE,
 )
-from odradek.broker.config.view import (
+from odradek.broker.config.dynamic.view import (
     ConfigEntry,
     Source,
     all_client_metrics_entries,
     client_metrics_entries,
     logger_entries,
 )
-from odradek.broker.requests._access import require
-from odradek.broker.requests.config_resources import failure_of, require_group_configs
+from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.checks.config_resources import failure_of, require_group_configs
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name

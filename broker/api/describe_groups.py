@@ -8,9 +8,9 @@ ids of static members (KIP-345); 5 flexible; 6 GROUP_ID_NOT_FOUND and a message 
 
 from __future__ import annotations
 
-from odradek.broker.groups.classic.describe import NO_GROUP
-from odradek.broker.groups.classic.states import GroupState
-from odradek.broker.requests.group_checks import group_operations, may
+from odradek.broker.coordinators.groups.classic.describe import NO_GROUP
+from odradek.broker.coordinators.groups.classic.states import GroupState
+from odradek.broker.requests.checks.groups import group_operations, may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType
 from odradek.network.protocol.api import ApiKey

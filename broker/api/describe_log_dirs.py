@@ -13,24 +13,22 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from odradek._platform.files import long_path, plain_path
-from odradek.broker.replication._health.only_copies import without_logs
-from odradek.broker.replication._health.reports import outside_replicas
-from odradek.broker.replication._repair.compaction import held_back
+from odradek.broker.replication.health.only_copies import without_logs
+from odradek.broker.replication.health.reports import outside_replicas
+from odradek.broker.replication.repair.compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.log._directory.file_system import file_system_name
-from odradek.log._directory.log_dir import LogDir
-from odradek.log._directory.reserves import Reserves
 from odradek.log.config import MAX_INT64
-from odradek.log.management._set_aside import remove_set_aside, set_aside_sizes
+from odradek.log.directory.file_system import file_system_name
+from odradek.log.directory.log_dir import LogDir
+from odradek.log.directory.reserves import Reserves
 from odradek.log.management.manager import LogManager
-from odradek.log.partition._damage import damage_of
+from odradek.log.management.set_aside import remove_set_aside, set_aside_sizes
+from odradek.log.partition.damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import HeldBack, MissingCopy, is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (
@@ -43,9 +41,11 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     SetAsideFile,
     UncheckedSegment,
 )
+from odradek.network.protocol.replica_tags import HeldBack, MissingCopy, is_tagged, tags_of
+from odradek.platform.files import long_path, plain_path
 
 if TYPE_CHECKING:
-    from odradek.broker._tiering.shared import Tiering
+    from odradek.broker.tiering.shared import Tiering
 
 
 @api(ApiKey.DESCRIBE_LOG_DIRS, versions=(0, 5), kafka4_from=5)
@@ -186,7 +186,7 @@ def _topics(
 
 
 def _add_tiers(entry: DescribeLogDirsPartition, tiering: Tiering, log: PartitionLog) -> None:
-    from odradek.broker._tiering.task_metrics import figures_of
+    from odradek.broker.tiering.task_metrics import figures_of
 
     manifest = tiering.remote_logs.of(log).manifest
     figures = figures_of(log, manifest)

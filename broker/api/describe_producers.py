@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.broker.requests._access import require
+from odradek.broker.requests.checks.access import require
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name

@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from odradek.broker.groups.share.admin import ShareOffset, ShareOffsets
-from odradek.broker.groups.share.gather import gather
-from odradek.broker.requests.group_checks import by_topic, error_fields, may, require_group, topic_error
-from odradek.broker.requests.kafka4 import require_kafka4
+from odradek.broker.coordinators.groups.share.admin import ShareOffset, ShareOffsets
+from odradek.broker.coordinators.groups.share.gather import gather
+from odradek.broker.requests.checks.groups import by_topic, error_fields, may, require_group, topic_error
+from odradek.broker.requests.checks.kafka4 import require_kafka4
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition

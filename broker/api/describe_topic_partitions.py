@@ -13,12 +13,11 @@ from collections.abc import Iterable
 from odradek.broker.api.metadata import partition_answers
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot, Partitions
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.requests.group_checks import may
+from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType, authorized_operations
 from odradek.controller.topic_names import topic_name_fault
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Standing
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_topic_partitions import (
@@ -29,6 +28,7 @@ from odradek.network.protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponseTopic,
 )
 from odradek.network.protocol.messages.metadata import MetadataResponse
+from odradek.network.protocol.replica_tags import Standing
 
 _Call = Call[DescribeTopicPartitionsRequest]
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from odradek.broker.requests._access import require
-from odradek.broker.requests.group_checks import may
+from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey

@@ -9,10 +9,10 @@ import logging
 from collections import Counter
 from typing import Final
 
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.broker.security.scram_credentials import read_credentials, users_with_credentials
+from odradek.broker.security.sasl.scram_credentials import read_credentials, users_with_credentials
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_user_scram_credentials import (

@@ -10,12 +10,11 @@ Versions: 1 the type of the election and a top-level error (KIP-460), where befo
 from __future__ import annotations
 
 from odradek.broker.replication.waiting.delayed_elect_leader import DelayedElectLeader
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.controller.election_requests import ElectionResult, ElectionType
+from odradek.controller.partitions.election_requests import ElectionResult, ElectionType
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import is_tagged
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.elect_leaders import (
@@ -24,6 +23,7 @@ from odradek.network.protocol.messages.elect_leaders import (
     PartitionResult,
     ReplicaElectionResult,
 )
+from odradek.network.protocol.replica_tags import is_tagged
 
 
 def _error_form(call: Call[ElectLeadersRequest], code: ErrorCode, message: str | None) -> ElectLeadersResponse:

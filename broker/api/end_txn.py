@@ -12,11 +12,11 @@ from __future__ import annotations
 
 from functools import partial
 
-from odradek.broker.requests._access import require
-from odradek.broker.requests._holds.transactions import ask_coordinator
+from odradek.broker.coordinators.transactions.coordinator import ExpectedProducer, InitResult, OvertakenError
+from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.holds.transactions import ask_coordinator
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.transactions.coordinator import ExpectedProducer, InitResult, OvertakenError
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse

@@ -6,9 +6,9 @@ interval allows gets THROTTLING_QUOTA_EXCEEDED.
 
 from __future__ import annotations
 
+from odradek.broker.monitoring.telemetry.receiver import ACCEPTED_CODECS, is_enabled
+from odradek.broker.requests.checks.telemetry_sources import attributes_of
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.requests.telemetry_sources import attributes_of
-from odradek.broker.telemetry.telemetry import ACCEPTED_CODECS, is_enabled
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.get_telemetry_subscriptions import (
     GetTelemetrySubscriptionsRequest,

@@ -6,10 +6,10 @@ Versions: 1 throttle time; 2 a throttled client waits by itself (KIP-219); 3 ins
 
 from __future__ import annotations
 
-from odradek.broker.groups._presence import Sign
-from odradek.broker.groups.classic import requests
-from odradek.broker.groups.classic.group import ClassicGroup
-from odradek.broker.requests.group_checks import busy_group, require_group, require_static_members
+from odradek.broker.coordinators.groups.classic import requests
+from odradek.broker.coordinators.groups.classic.group import ClassicGroup
+from odradek.broker.coordinators.groups.presence import Sign
+from odradek.broker.requests.checks.groups import busy_group, require_group, require_static_members
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

@@ -17,10 +17,10 @@ from odradek.broker.admin.configs import (
     SUBTRACT,
     Operation,
 )
-from odradek.broker.config import loggers
-from odradek.broker.requests._holds.changes import once_configured
-from odradek.broker.requests.cluster_action import require_cluster
-from odradek.broker.requests.config_resources import alter_each, altered, authorize_alter_configs
+from odradek.broker.config.dynamic import loggers
+from odradek.broker.requests.checks.cluster_action import require_cluster
+from odradek.broker.requests.checks.config_resources import alter_each, altered, authorize_alter_configs
+from odradek.broker.requests.holds.changes import once_configured
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation as AclOperation
 from odradek.network.protocol.api import ApiKey

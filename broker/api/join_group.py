@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from functools import partial
 
-from odradek.broker.groups._presence import Sign
-from odradek.broker.groups.classic.requests import JoinRequest, JoinResult
-from odradek.broker.requests.group_checks import java_address, require_group, require_static_members
+from odradek.broker.coordinators.groups.classic.requests import JoinRequest, JoinResult
+from odradek.broker.coordinators.groups.presence import Sign
+from odradek.broker.requests.checks.groups import java_address, require_group, require_static_members
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

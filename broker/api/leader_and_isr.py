@@ -18,14 +18,14 @@ from odradek.broker.replication.become_leader_or_follower import (
     leader_and_isr_states,
 )
 from odradek.broker.replication.partition import Partition
-from odradek.broker.requests._named_topics import report_internal_topics
-from odradek.broker.requests.cluster_action import is_stale_broker_epoch, require_broker
+from odradek.broker.requests.checks.cluster_action import is_stale_broker_epoch, require_broker
+from odradek.broker.requests.checks.named_topics import report_internal_topics
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import Call, api
-from odradek.network.protocol._replica_tags import PlannedChanges, Reports, carried, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrRequest, LeaderAndIsrResponse
+from odradek.network.protocol.replica_tags import PlannedChanges, Reports, carried, tags_of
 
 logger = logging.getLogger("broker.replication.become_leader_or_follower")
 

@@ -8,8 +8,8 @@ with errors of their own (KIP-345); 4 flexible; 5 reasons (KIP-800).
 
 from __future__ import annotations
 
-from odradek.broker.groups.classic.requests import LeavingMember
-from odradek.broker.requests.group_checks import require_group
+from odradek.broker.coordinators.groups.classic.requests import LeavingMember
+from odradek.broker.requests.checks.groups import require_group
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

@@ -18,11 +18,11 @@ from odradek.broker.admin.configs import (
     LOGGER_RESOURCE,
     TOPIC_RESOURCE,
 )
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.monitoring.telemetry.receiver import is_enabled
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
-from odradek.broker.telemetry.telemetry import is_enabled
-from odradek.controller.zk import paths
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_client_metrics_resources import (

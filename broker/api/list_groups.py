@@ -8,7 +8,7 @@ Versions: 1 throttle time; 2 a throttled client waits by itself (KIP-219); 3 fle
 
 from __future__ import annotations
 
-from odradek.broker.requests.group_checks import may
+from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.api import ApiKey

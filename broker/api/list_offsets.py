@@ -17,18 +17,18 @@ import logging
 from collections import deque
 from functools import partial
 
-from odradek.broker.replication._availability import Busy
-from odradek.broker.replication._leader import partition_reads
-from odradek.broker.replication._leader.cold_reads import reader_for
-from odradek.broker.replication._replica.remote_tier import StoreNeededError, remote_tier_of
+from odradek.broker.replication.availability import Busy
+from odradek.broker.replication.leader import partition_reads
+from odradek.broker.replication.leader.cold_reads import reader_for
+from odradek.broker.replication.replica.remote_tier import StoreNeededError, remote_tier_of
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID
-from odradek.broker.requests._failures import fail_call
-from odradek.broker.requests._holds.topics import holds_for_news, is_known
-from odradek.broker.requests.group_checks import may
+from odradek.broker.requests.checks.groups import may
+from odradek.broker.requests.failures import fail_call
+from odradek.broker.requests.holds.topics import holds_for_news, is_known
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.log._directory.log_dir import Lane
-from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.directory.log_dir import Lane
+from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

@@ -5,11 +5,11 @@ Versions: 1 a filter by duration (KIP-994); 2 a filter by a pattern that matches
 
 from __future__ import annotations
 
-from odradek.broker.groups.consumer.regex import matching
-from odradek.broker.requests.group_checks import may
+from odradek.broker.coordinators.groups.consumer.regex import matching
+from odradek.broker.coordinators.transactions.state import WIRE_NAMES
+from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.transactions.state import WIRE_NAMES
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.list_transactions import (
     ListTransactionsRequest,

@@ -17,21 +17,20 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import partial
 
-from odradek.broker.cluster._encoded_topics import keep
+from odradek.broker.admin.topics import free
+from odradek.broker.cluster.encoded_topics import keep
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot, PartitionMetadata, Partitions
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.requests._access import may_create_topic, operations_on_cluster
-from odradek.broker.requests._holds.topics import create_and_hold
+from odradek.broker.requests.checks.access import may_create_topic, operations_on_cluster
+from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.group_checks import may
+from odradek.broker.requests.holds.topics import create_and_hold
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
-from odradek.broker.topics.topic_admin import free
 from odradek.controller.topic_names import topic_name_fault
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._encoded import Encoded
-from odradek.network.protocol._replica_tags import Isolated, is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.codec.encoded import Encoded
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import (
     MetadataRequest,
@@ -40,8 +39,9 @@ from odradek.network.protocol.messages.metadata import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
+from odradek.network.protocol.replica_tags import Isolated, is_tagged, tags_of
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.timer._pacing import give_way
+from odradek.timer.pacing import give_way
 
 _MANY_PARTITIONS = 1_000
 _DESCRIBE, _TOPIC = Operation.DESCRIBE, ResourceType.TOPIC  # looked up once, not for each topic

@@ -11,10 +11,10 @@ Versions: 1 Kafka keeps the offsets, the member, its generation, and a timestamp
 
 from __future__ import annotations
 
-from odradek.broker.requests._offset_commit.responses import response_of, topic_result
-from odradek.broker.requests._offset_commit.storing import Commits
-from odradek.broker.requests._offset_commit.wire import FIRST_VERSION_WITH_TOPIC_IDS, from_message
-from odradek.broker.requests.group_checks import partitions_of
+from odradek.broker.requests.checks.groups import partitions_of
+from odradek.broker.requests.offset_commit.responses import response_of, topic_result
+from odradek.broker.requests.offset_commit.storing import Commits
+from odradek.broker.requests.offset_commit.wire import FIRST_VERSION_WITH_TOPIC_IDS, from_message
 from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from odradek.broker.groups.offsets.commits import Results
-from odradek.broker.requests.group_checks import by_topic, partition_error, require_group, topic_error
+from odradek.broker.coordinators.groups.offsets.commits import Results
+from odradek.broker.requests.checks.groups import by_topic, partition_error, require_group, topic_error
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.log.topic_partition import TopicPartition

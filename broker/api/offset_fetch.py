@@ -13,15 +13,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
-from odradek.broker.groups.offsets.service import FetchedOffset
-from odradek.broker.groups.offsets.zookeeper import fetch_from_zookeeper
+from odradek.broker.api.topic_ids import fill_in_names
+from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.offsets.service import FetchedOffset
+from odradek.broker.coordinators.groups.offsets.zookeeper import fetch_from_zookeeper
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
-from odradek.broker.requests._isolated import holds_for_coordinators
-from odradek.broker.requests._signs_of_life import note_member
-from odradek.broker.requests.group_checks import by_topic, may, partition_error, require_group
+from odradek.broker.requests.checks.groups import by_topic, may, partition_error, require_group
+from odradek.broker.requests.gates.isolation import holds_for_coordinators
+from odradek.broker.requests.gates.signs_of_life import note_member
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.requests.topic_ids import fill_in_names
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey

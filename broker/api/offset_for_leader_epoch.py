@@ -10,12 +10,11 @@ replica's id: consumers may ask; 4 flexible.
 
 from __future__ import annotations
 
-from odradek.broker.replication._leader.partition_reads import epoch_end_offset
-from odradek.broker.replication._repair.compaction import summary_of
+from odradek.broker.replication.leader.partition_reads import epoch_end_offset
+from odradek.broker.replication.repair.compaction import summary_of
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import DiskNotice, carried, is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.offset_for_leader_epoch import (
@@ -24,6 +23,7 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderEpochResponse,
     OffsetForLeaderTopicResult,
 )
+from odradek.network.protocol.replica_tags import DiskNotice, carried, is_tagged, tags_of
 
 
 def _error_form(

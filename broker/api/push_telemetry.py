@@ -8,10 +8,10 @@ it comes or decompressed (TELEMETRY_TOO_LARGE). What is no OTLP is INVALID_RECOR
 
 from __future__ import annotations
 
+from odradek.broker.monitoring.telemetry.receiver import is_enabled
+from odradek.broker.requests.checks.telemetry_sources import attributes_of, source_of
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.requests.telemetry_sources import attributes_of, source_of
-from odradek.broker.telemetry.telemetry import is_enabled
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.push_telemetry import PushTelemetryRequest, PushTelemetryResponse

@@ -7,8 +7,8 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
 
 from __future__ import annotations
 
+from odradek.broker.requests.checks.token_callers import caller_of, require_proof, require_tokens
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.requests.token_callers import caller_of, require_proof, require_tokens
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.renew_delegation_token import (

@@ -10,9 +10,8 @@ from __future__ import annotations
 
 from functools import partial
 
-from odradek.broker.requests.leader_hints import endpoints
-from odradek.broker.requests.registry import Call, api
-from odradek.broker.requests.share_checks import (
+from odradek.broker.requests.checks.leader_hints import endpoints
+from odradek.broker.requests.checks.share_fetch import (
     Outcomes,
     acknowledge,
     by_topic_id,
@@ -20,6 +19,7 @@ from odradek.broker.requests.share_checks import (
     named_partitions,
     require_member,
 )
+from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.share_acknowledge import (
     LeaderIdAndEpoch,

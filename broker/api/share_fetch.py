@@ -15,9 +15,9 @@ from itertools import starmap
 from struct import Struct
 from typing import Any, Final
 
-from odradek.broker.requests.leader_hints import endpoints
-from odradek.broker.requests.registry import Call, api
-from odradek.broker.requests.share_checks import (
+from odradek.broker.coordinators.share.persister import ShareKey
+from odradek.broker.requests.checks.leader_hints import endpoints
+from odradek.broker.requests.checks.share_fetch import (
     Outcomes,
     acknowledge,
     by_topic_id,
@@ -26,12 +26,13 @@ from odradek.broker.requests.share_checks import (
     refusals,
     require_member,
 )
-from odradek.broker.share.acknowledgements import WireBatch
-from odradek.broker.share.delayed_share_fetch import Results, ShareFetch
-from odradek.broker.share.persister import ShareKey
-from odradek.broker.share.sessions import INITIAL_EPOCH, ShareSession
-from odradek.broker.share.share_partition import Acquired, Limits
+from odradek.broker.requests.registry import Call, api
+from odradek.broker.share_partitions.acknowledgements import WireBatch
+from odradek.broker.share_partitions.delayed_fetch import Results, ShareFetch
+from odradek.broker.share_partitions.partition import Acquired, Limits
+from odradek.broker.share_partitions.sessions import INITIAL_EPOCH, ShareSession
 from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.codec.primitives import encode_unsigned_varint
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.share_fetch import (
     AcquiredRecords,
@@ -42,8 +43,7 @@ from odradek.network.protocol.messages.share_fetch import (
     ShareFetchRequest,
     ShareFetchResponse,
 )
-from odradek.network.protocol.primitives import encode_unsigned_varint
-from odradek.network.server.request import SEND
+from odradek.network.server.requests.request import SEND
 
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 _RECORD_LIMIT_MODE = 1

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from odradek.broker.groups.consumer.model import CurrentAssignment, by_topic
-from odradek.broker.groups.share.group import ShareMember
-from odradek.broker.requests.group_checks import group_operations, require_group, topic_error
-from odradek.broker.requests.kafka4 import require_kafka4
+from odradek.broker.coordinators.groups.assignment.model import CurrentAssignment, by_topic
+from odradek.broker.coordinators.groups.share.group import ShareMember
+from odradek.broker.requests.checks.groups import group_operations, require_group, topic_error
+from odradek.broker.requests.checks.kafka4 import require_kafka4
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

@@ -6,11 +6,11 @@ only once its state is initialized, so the first answer to a new group has none.
 
 from __future__ import annotations
 
-from odradek.broker.groups.consumer.model import by_topic
-from odradek.broker.groups.consumer.requests import HeartbeatResult
-from odradek.broker.groups.share.requests import ShareHeartbeat
-from odradek.broker.requests.group_checks import java_address, require_group, topic_error
-from odradek.broker.requests.kafka4 import require_kafka4
+from odradek.broker.coordinators.groups.assignment.model import by_topic
+from odradek.broker.coordinators.groups.consumer.requests import HeartbeatResult
+from odradek.broker.coordinators.groups.share.requests import ShareHeartbeat
+from odradek.broker.requests.checks.groups import java_address, require_group, topic_error
+from odradek.broker.requests.checks.kafka4 import require_kafka4
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

@@ -7,7 +7,7 @@ and whether to delete, for each partition (KIP-570); 4 whether a KRaft controlle
 from __future__ import annotations
 
 from odradek.broker.api.leader_and_isr import resigned
-from odradek.broker.requests.cluster_action import is_stale_broker_epoch, require_broker
+from odradek.broker.requests.checks.cluster_action import is_stale_broker_epoch, require_broker
 from odradek.broker.requests.registry import Call, api
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey

@@ -8,9 +8,9 @@ Versions: 1 throttle time; 2 a throttled client waits by itself (KIP-219); 3 sta
 
 from __future__ import annotations
 
-from odradek.broker.groups._presence import Sign
-from odradek.broker.groups.classic.requests import SyncRequest, SyncResult
-from odradek.broker.requests.group_checks import require_group, require_static_members
+from odradek.broker.coordinators.groups.classic.requests import SyncRequest, SyncResult
+from odradek.broker.coordinators.groups.presence import Sign
+from odradek.broker.requests.checks.groups import require_group, require_static_members
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

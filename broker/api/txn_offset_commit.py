@@ -10,15 +10,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from odradek.broker.coordinator.append_errors import Caller, told
-from odradek.broker.coordinator.batch_verification import Question
-from odradek.broker.groups._presence import Sign
-from odradek.broker.groups.offsets.commits import Offsets, Results
-from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
-from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.append_errors import Caller, told
+from odradek.broker.coordinators.batch_verification import Question
+from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
+from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.offsets.commits import Offsets, Results
+from odradek.broker.coordinators.groups.presence import Sign
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
-from odradek.broker.requests._access import require
-from odradek.broker.requests.group_checks import by_topic, require_group, sort_out
+from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.checks.groups import by_topic, require_group, sort_out
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition

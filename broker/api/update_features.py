@@ -5,7 +5,7 @@ Versions: 1 the kind of a downgrade, and checks without a change (KIP-584); 2 on
 
 from __future__ import annotations
 
-from odradek.broker.requests.cluster_action import require_cluster
+from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey

@@ -10,17 +10,17 @@ controller sends it, and whether the request names all partitions.
 
 from __future__ import annotations
 
-from odradek.broker.replication._health.activity import activity_of
 from odradek.broker.replication.become_leader_or_follower import is_of_older_controller
-from odradek.broker.requests._holds.topics import on_described
-from odradek.broker.requests._named_topics import report_internal_topics
-from odradek.broker.requests.cluster_action import is_stale_broker_epoch, require_broker
+from odradek.broker.replication.health.activity import activity_of
+from odradek.broker.requests.checks.cluster_action import is_stale_broker_epoch, require_broker
+from odradek.broker.requests.checks.named_topics import report_internal_topics
+from odradek.broker.requests.holds.topics import on_described
 from odradek.broker.requests.registry import Call, api
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest, UpdateMetadataResponse
+from odradek.network.protocol.replica_tags import is_tagged, tags_of
 
 
 @api(ApiKey.UPDATE_METADATA, versions=(0, 8))

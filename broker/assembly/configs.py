@@ -7,16 +7,16 @@ from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.broker.config.change_listener import ConfigListener
-from odradek.broker.groups.consumer.config import is_enabled as serves_consumer_groups
-from odradek.controller.zk import paths
+from odradek.broker.config.dynamic.change_listener import ConfigListener
+from odradek.broker.coordinators.groups.consumer.config import is_enabled as serves_consumer_groups
+from odradek.controller.zk.znodes import paths
 
 if TYPE_CHECKING:
     from odradek.broker.assembly.reconfiguration import Reconfiguration
-    from odradek.broker.config.change_listener import DynamicBrokerConfig
-    from odradek.broker.quotas.quotas import Quotas
+    from odradek.broker.config.dynamic.change_listener import DynamicBrokerConfig
+    from odradek.broker.quotas.manager import Quotas
     from odradek.broker.requests.context import BrokerContext
-    from odradek.broker.security.scram_credentials import ScramCredentials
+    from odradek.broker.security.sasl.scram_credentials import ScramCredentials
 
 
 def listen_for_configs(

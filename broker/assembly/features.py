@@ -6,16 +6,16 @@ import logging
 from collections.abc import Callable
 from dataclasses import replace
 
+from odradek.broker.assembly.settings import controller_config, supported_features
 from odradek.broker.cluster.feature_listener import IncompatibleFeaturesError
 from odradek.broker.cluster.features import Features
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.registry import handlers_for
-from odradek.broker.server_settings import controller_config, supported_features
 from odradek.controller.feature_levels import FEATURES, KAFKA4, TIERED_STORAGE
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.payloads import FeatureZnode, PayloadError
+from odradek.controller.zk.znodes.payloads import FeatureZnode, PayloadError
 
 logger = logging.getLogger("broker.assembly.features")
 

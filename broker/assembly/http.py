@@ -6,20 +6,20 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.broker.config._unavailable import UnavailableError
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
-from odradek.broker.http.exposition import Exposition
-from odradek.broker.http.health import Check, Health
-from odradek.broker.http.inherited import inherited_listener
-from odradek.broker.http.messages import Handler
-from odradek.broker.metrics import MetricsRegistry
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.config.keys.unavailable import UnavailableError
+from odradek.broker.monitoring.http.exposition import Exposition
+from odradek.broker.monitoring.http.health import Check, Health
+from odradek.broker.monitoring.http.inherited import inherited_listener
+from odradek.broker.monitoring.http.messages import Handler
+from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.timer.worker import OnError, Workers
 
 if TYPE_CHECKING:
-    from odradek.broker.http.group_lag import GroupLag
-    from odradek.broker.http.server import HttpServer
-    from odradek.controller.zk.kazoo_session import KazooSession
+    from odradek.broker.coordinators.groups.lag.exposition import GroupLag
+    from odradek.broker.monitoring.http.server import HttpServer
+    from odradek.controller.zk.kazoo.session import KazooSession
     from odradek.log.management.manager import LogManager
 
 
@@ -42,8 +42,8 @@ def start_http(
     if port is None:
         return None
     # Only a broker that serves HTTP loads its parser.
-    from odradek.broker.http.login import KEY, Login
-    from odradek.broker.http.server import HttpServer
+    from odradek.broker.monitoring.http.login import KEY, Login
+    from odradek.broker.monitoring.http.server import HttpServer
 
     host, login = config.get_str("odradek.http.host"), Login(config[KEY])
     exposition = Exposition(

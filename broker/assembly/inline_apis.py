@@ -12,16 +12,16 @@ from functools import partial
 from typing import Final
 
 from odradek.broker.api.metadata import creates_topics_of, has_many_partitions
+from odradek.broker.requests.checks.groups import is_group_busy
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.group_checks import is_group_busy
-from odradek.broker.turns.fetch import MAX_SESSION_PARTITIONS as MAX_SESSION_PARTITIONS
-from odradek.broker.turns.fetch import FetchGroups
-from odradek.broker.turns.offset_commit import OffsetCommitGroups
-from odradek.broker.turns.produce import ProduceGroups
-from odradek.broker.turns.share import ShareGroups
+from odradek.broker.requests.fetch.turn import MAX_SESSION_PARTITIONS as MAX_SESSION_PARTITIONS
+from odradek.broker.requests.fetch.turn import FetchGroups
+from odradek.broker.requests.offset_commit.turn import OffsetCommitGroups
+from odradek.broker.requests.produce.turn import ProduceGroups
+from odradek.broker.requests.share_turn import ShareGroups
 from odradek.network.protocol.api import ApiKey
-from odradek.network.server.inline import GroupHandler, InlineRule, at_most
-from odradek.network.server.request import Request
+from odradek.network.server.requests.inline import GroupHandler, InlineRule, at_most
+from odradek.network.server.requests.request import Request
 
 _MAX_TRANSACTION_BYTES: Final = 2 << 10
 """At most about 500 partitions."""

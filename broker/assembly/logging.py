@@ -8,13 +8,13 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from odradek.broker.config._unavailable import UnavailableError
+from odradek.broker.config.dynamic.loggers import ROOT
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.loggers import ROOT
-from odradek.broker.logging import log4j
-from odradek.broker.logging.files import FileSettings, LogFiles
-from odradek.broker.logging.formats import formatter
-from odradek.broker.logging.request_log import REQUEST_LOGGER
+from odradek.broker.config.keys.unavailable import UnavailableError
+from odradek.broker.monitoring.logging import log4j
+from odradek.broker.monitoring.logging.files import FileSettings, LogFiles
+from odradek.broker.monitoring.logging.formats import formatter
+from odradek.broker.monitoring.logging.request_log import REQUEST_LOGGER
 
 logger = logging.getLogger("broker.logging.wiring")
 

@@ -6,12 +6,7 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Protocol
 
-from odradek.broker.config._tiering import report_missing_store
-from odradek.broker.config.dynamic_checks import LISTENER_KEYS, OF_BOTH, OF_LOGINS
-from odradek.broker.config.honoured import plain_name
-from odradek.broker.config.keys import ConfigError, shown
-from odradek.broker.config.topic_keys import TOPIC_KEYS
-from odradek.broker.server_settings import (
+from odradek.broker.assembly.settings import (
     broker_info,
     cleaner_config,
     ip_overrides,
@@ -19,7 +14,12 @@ from odradek.broker.server_settings import (
     listener_limits,
     log_config,
 )
-from odradek.controller.zk import paths
+from odradek.broker.config.dynamic.checks import LISTENER_KEYS, OF_BOTH, OF_LOGINS
+from odradek.broker.config.honoured import plain_name
+from odradek.broker.config.keys.definition import ConfigError, shown
+from odradek.broker.config.keys.topic import TOPIC_KEYS
+from odradek.broker.config.tiering import report_missing_store
+from odradek.controller.zk.znodes import paths
 from odradek.network.tls.settings import KEYS as TLS_KEYS
 
 if TYPE_CHECKING:

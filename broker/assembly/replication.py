@@ -6,36 +6,36 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.broker.assembly._reserves import is_essential
+from odradek.broker.assembly.disks import is_essential
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.replication._health.full_disks import FullDisks
-from odradek.broker.replication._health.reports import Reporter
-from odradek.broker.replication._leader.missed_starts import MissedStarts
-from odradek.broker.replication._leader.replica_selector import make_selector
-from odradek.broker.replication._repair.compaction import removable_below
-from odradek.broker.replication._repair.peers import Peers
-from odradek.broker.replication._repair.repairs import Repairs
-from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
-from odradek.broker.replication._throttling.throttle import ReplicationThrottles
-from odradek.broker.replication.follower._quick_leader import QuickLeader
-from odradek.broker.replication.follower._rebuilds import Rebuilds
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.follower.fetcher_manager import FetcherId, FetcherManager
-from odradek.broker.replication.follower.fetcher_metrics import fetcher_meter
 from odradek.broker.replication.follower.leader_endpoint import FetchSettings
+from odradek.broker.replication.follower.metrics import fetcher_meter
+from odradek.broker.replication.follower.quick_leader import QuickLeader
+from odradek.broker.replication.follower.rebuilds import Rebuilds
+from odradek.broker.replication.health.full_disks import FullDisks
+from odradek.broker.replication.health.reports import Reporter
 from odradek.broker.replication.isr.alter_partition import AlterPartitionManager
 from odradek.broker.replication.isr.zk_isr import ZkIsrManager
+from odradek.broker.replication.leader.missed_starts import MissedStarts
+from odradek.broker.replication.leader.replica_selector import make_selector
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition_environment import AlterPartitionSender
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
+from odradek.broker.replication.repair.compaction import removable_below
+from odradek.broker.replication.repair.peers import Peers
+from odradek.broker.replication.repair.repairs import Repairs
 from odradek.broker.replication.replica_manager import ReplicaManager
+from odradek.broker.replication.replica_traffic import ReplicaTraffic
+from odradek.broker.replication.throttle import ReplicationThrottles
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client._peer_connection import Openings, PeerConnection
 from odradek.network.client.connection import Connection
+from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.timer.clock import Clock
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.metrics import Metrics

@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.api.api_versions import answer
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listener_values import Levels, ListenerValues
 from odradek.broker.security.sasl.jaas_sources import JaasSources
 from odradek.broker.security.sasl.jwks import KeySet, fetch
@@ -22,10 +22,10 @@ from odradek.network.tls.https import https_context
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
-    from odradek.broker.security.scram_credentials import ScramCredentials
+    from odradek.broker.security.sasl.scram_credentials import ScramCredentials
     from odradek.network.protocol.header import RequestHeader
     from odradek.network.protocol.message import Message
-    from odradek.network.server.connection_info import ConnectionInfo
+    from odradek.network.server.requests.connection_info import ConnectionInfo
     from odradek.timer.scheduler import Scheduler
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from odradek.broker.config.change_listener import ConfigListener
-from odradek.broker.telemetry.telemetry import ClientTelemetry, is_enabled
-from odradek.controller.zk import paths
+from odradek.broker.config.dynamic.change_listener import ConfigListener
+from odradek.broker.monitoring.telemetry.receiver import ClientTelemetry, is_enabled
 from odradek.controller.zk.change_listener import CHANGE_EXPIRATION_MS, ChangeListener
+from odradek.controller.zk.znodes import paths
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from odradek.broker.security.tokens.manager import TokenManager
-from odradek.controller.zk import paths
+from odradek.broker.security.delegation_tokens import TokenManager
 from odradek.controller.zk.change_listener import ChangeListener
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.uuids import new_uuid, to_text
 from odradek.network.sasl.nonces import new_salt
 

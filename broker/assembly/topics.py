@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.assembly._purgatories import start_purgatory
-from odradek.broker.topics.topic_admin import CreationRetries, TopicAdmin, validator
-from odradek.controller.zk.admin import AdminZkClient, Assignment
+from odradek.broker.admin.topics import CreationRetries, TopicAdmin, validator
+from odradek.broker.assembly.purgatories import start_purgatory
+from odradek.controller.topics.admin import AdminZkClient, Assignment
 from odradek.controller.zk.client import ZkClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.scheduler import Scheduler

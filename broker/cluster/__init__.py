@@ -1,1 +1,1 @@
-"""What a broker knows of its cluster: the live brokers, the controller, the finalized features."""
+"""What a broker knows of its cluster, and its ties to it: registration, metadata, features and the controller."""

@@ -1,6 +1,6 @@
 """What a broker does first when it stops: ask the controller to move its leaderships to other brokers.
 
-How the controller moves them: `controller/_shutdowns.py`."""
+How the controller moves them: `controller/brokers/shutdowns.py`."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from collections.abc import Callable, Mapping
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.network.client._peer_connection import PeerConnection
 from odradek.network.client.connection import ConnectionFailed, SocketWrapper
-from odradek.network.protocol._machine_tags import StoppingBroker, StoppingBrokers
-from odradek.network.protocol._replica_tags import tags_of
+from odradek.network.client.peer_connection import PeerConnection
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
+from odradek.network.protocol.machine_tags import StoppingBroker, StoppingBrokers
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
+from odradek.network.protocol.replica_tags import tags_of
 from odradek.timer.clock import Clock, pause
 from odradek.timer.worker import Worker
 

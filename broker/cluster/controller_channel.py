@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
-from odradek.network.client._peer_connection import Openings, PeerConnection
 from odradek.network.client.connection import Connection, ConnectionFailed, CorrelationIds, SocketWrapper
+from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest

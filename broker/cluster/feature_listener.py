@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.features import Features
 from odradek.controller.feature_levels import FEATURES
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import PayloadError
 from odradek.controller.zk.reruns import Reruns
 from odradek.controller.zk.session import DataHandler, SessionExpiredError, SessionHandler
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import PayloadError
 
 if TYPE_CHECKING:
     from odradek.controller.zk.client import ZkClient

@@ -13,12 +13,12 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from odradek.broker.cluster._encoded_topics import EncodedTopics
-from odradek.broker.cluster._tied_connections import TiedConnections
-from odradek.controller.zk.payloads import TopicZnode
+from odradek.broker.cluster.encoded_topics import EncodedTopics
+from odradek.broker.cluster.tied_connections import TiedConnections
+from odradek.controller.zk.znodes.payloads import TopicZnode
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Standing, carried
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataRequest
+from odradek.network.protocol.replica_tags import Standing, carried
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.sharing import shared
 

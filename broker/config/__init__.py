@@ -1,0 +1,1 @@
+"""The configuration of a broker, and of its topics and groups."""

@@ -6,10 +6,10 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from odradek.broker.config._tiering import STORE, SWITCH
-from odradek.broker.config.broker_keys import SYNONYMS
-from odradek.broker.config.keys import ConfigError
-from odradek.broker.config.versions import MetadataVersion
+from odradek.broker.config.keys.broker import SYNONYMS
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.config.keys.versions import MetadataVersion
+from odradek.broker.config.tiering import STORE, SWITCH
 from odradek.log.config import MAX_INT64
 from odradek.log.java_values import parse_integer, trim
 

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import NamedTuple
 
-from odradek.broker.config._tiering import SWITCH, needs_switch
-from odradek.broker.config.broker_keys import BROKER_KEYS
-from odradek.broker.config.keys import ConfigError, parse_value
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.definition import ConfigError, parse_value
+from odradek.broker.config.tiering import SWITCH, needs_switch
 from odradek.network.config_providers import has_placeholder, is_provider_key
 from odradek.network.oauth.keys import LOGIN_KEYS
 from odradek.network.tls.settings import KEYS as TLS_KEYS

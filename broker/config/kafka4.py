@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.config.broker_keys import BROKER_KEYS
-from odradek.broker.config.keys import ConfigKey, ForbiddenConfigError, parse_value
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.definition import ConfigKey, ForbiddenConfigError, parse_value
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig

@@ -7,15 +7,15 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from odradek.broker.config.broker_keys import BROKER_KEYS, synonyms_of
 from odradek.broker.config.cross_checks import check_values, synonym_ms
 from odradek.broker.config.honoured import OWN_LISTENER_KEYS, check_dynamic, check_honoured, plain_name
-from odradek.broker.config.keys import ConfigError, UpdateMode, invalid, parse_value
+from odradek.broker.config.keys.broker import BROKER_KEYS, synonyms_of
+from odradek.broker.config.keys.definition import ConfigError, UpdateMode, invalid, parse_value
+from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.config.listeners import Endpoint, parse_endpoints, parse_protocol_map
-from odradek.broker.config.versions import MetadataVersion
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import resolve
-from odradek.network.text_files import TextError, read_text
+from odradek.network.inputs.text_files import TextError, read_text
 
 _OWN_DEFAULTS = ("log.flush.interval.messages", "log.retention.ms", "min.insync.replicas")
 """Without these keys the broker is safer than Kafka, so setting one is a change even if its value stays."""

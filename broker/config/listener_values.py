@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Protocol
 
-from odradek.broker.config.broker_keys import BROKER_KEYS
-from odradek.broker.config.keys import parse_value
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.definition import parse_value
 
 
 class Levels(Protocol):

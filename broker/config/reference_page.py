@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from odradek.broker.config import documentation
-from odradek.broker.config.broker_keys import BROKER_KEYS, INDEX_CACHE, INDEX_CACHE_BYTES
-from odradek.broker.config.client_metrics_keys import CLIENT_METRICS_KEYS
-from odradek.broker.config.dynamic_checks import OF_BOTH, OF_LOGINS, OF_NEW_LISTENERS
-from odradek.broker.config.group_keys import ALL_GROUP_KEYS, GROUP_NOT_HONOURED
+from odradek.broker.config.dynamic.checks import OF_BOTH, OF_LOGINS, OF_NEW_LISTENERS
+from odradek.broker.config.group_config import ALL_GROUP_KEYS, GROUP_NOT_HONOURED
 from odradek.broker.config.honoured import NOT_HONOURED, TOPIC_NOT_HONOURED, Unkept
 from odradek.broker.config.kafka4 import KAFKA4_DEFAULTS
-from odradek.broker.config.keys import ConfigKey, UpdateMode
-from odradek.broker.config.topic_keys import TOPIC_KEYS
+from odradek.broker.config.keys.broker import BROKER_KEYS, INDEX_CACHE, INDEX_CACHE_BYTES
+from odradek.broker.config.keys.client_metrics import CLIENT_METRICS_KEYS
+from odradek.broker.config.keys.definition import ConfigKey, UpdateMode
+from odradek.broker.config.keys.topic import TOPIC_KEYS
 
 _HEAD = """\
 # Configuration

@@ -6,10 +6,10 @@ import logging
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from odradek.broker.config._pace import Pace
-from odradek.broker.config.group_keys import ALL_GROUP_KEYS, group_default
-from odradek.broker.config.keys import ConfigError, ConfigType, parse_value
-from odradek.broker.config.share_group_keys import SHARE_GROUP_KEYS, OffsetReset, bounds, parse_offset_reset
+from odradek.broker.config.group_config import ALL_GROUP_KEYS, group_default
+from odradek.broker.config.keys.definition import ConfigError, ConfigType, parse_value
+from odradek.broker.config.keys.share_group import SHARE_GROUP_KEYS, OffsetReset, bounds, parse_offset_reset
+from odradek.broker.config.pace import Pace
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.config._tiering import SWITCH, check_topic
-from odradek.broker.config.broker_keys import SYNONYMS
 from odradek.broker.config.kafka4 import check_available
-from odradek.broker.config.keys import ForbiddenConfigError, parse_value, to_text
-from odradek.broker.config.topic_keys import TOPIC_KEYS
+from odradek.broker.config.keys.broker import SYNONYMS
+from odradek.broker.config.keys.definition import ForbiddenConfigError, parse_value, to_text
+from odradek.broker.config.keys.topic import TOPIC_KEYS
+from odradek.broker.config.tiering import SWITCH, check_topic
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig

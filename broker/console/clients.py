@@ -15,8 +15,8 @@ from odradek.broker.config.listener_values import ListenerValues
 from odradek.broker.config.listeners import TLS_PROTOCOLS, Endpoint
 from odradek.broker.console.access import Problem
 from odradek.broker.security.peers import PeerTls
-from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.client.security import chain
 from odradek.network.sasl import plain
 from odradek.network.sasl.login import login_wrapper
@@ -25,7 +25,7 @@ from odradek.network.tls.client import tls_wrapper
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
-    from odradek.controller.zk.payloads import EndPoint
+    from odradek.controller.zk.znodes.payloads import EndPoint
     from odradek.network.client.connection import SocketWrapper
     from odradek.timer.clock import Clock
 

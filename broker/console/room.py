@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Doorkeeper, Problem, check_post, is_https
 from odradek.broker.console.api import acls, brokers, consumers, groups, quotas, topics, transactions
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.words import problem_of
+from odradek.broker.console.question import Question
 from odradek.broker.console.sessions import Failures, Session, Sessions, cookie_name, cookie_of, set_cookie
 from odradek.broker.console.static_files import StaticFiles
-from odradek.broker.http.messages import JSON, HttpRequest, HttpResponse, text_response
+from odradek.broker.console.words import problem_of
+from odradek.broker.monitoring.http.messages import JSON, HttpRequest, HttpResponse, text_response
 from odradek.client.errors import CommandError
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.client.connection_pool import UnsupportedVersion

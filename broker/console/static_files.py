@@ -8,7 +8,7 @@ from importlib.resources import files
 from importlib.resources.abc import Traversable
 
 from odradek.broker.console.access import SAFE_HEADERS
-from odradek.broker.http.messages import HttpRequest, HttpResponse
+from odradek.broker.monitoring.http.messages import HttpRequest, HttpResponse
 
 _TYPES = {
     "html": "text/html; charset=utf-8",

@@ -7,8 +7,8 @@ import socket
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final, Protocol
 
-from odradek.broker.security.client_quotas import CLIENT_ID, IP, USER
-from odradek.controller.zk import paths
+from odradek.broker.quotas.stored import CLIENT_ID, IP, USER
+from odradek.controller.zk.znodes import paths
 from odradek.log.java_values import double_text
 from odradek.network.protocol.errors import ApiError, ErrorCode
 

@@ -1,0 +1,1 @@
+"""The partitions of a broker: their leaders, followers and in-sync replicas."""

@@ -19,21 +19,20 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER
-from odradek.broker.replication._health import only_copies
-from odradek.broker.replication._health.reports import add_reports, reports_of
-from odradek.broker.replication._leader.isr_changes import release_eligible
-from odradek.broker.replication._replica import events
-from odradek.broker.replication._replica.state import GUARDED, UNGUARDED, OnlyCopy, may_lead
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.health import only_copies
+from odradek.broker.replication.health.reports import add_reports, reports_of
+from odradek.broker.replication.leader.isr_changes import release_eligible
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
+from odradek.broker.replication.replica import events
+from odradek.broker.replication.replica.state import GUARDED, UNGUARDED, OnlyCopy, may_lead
 from odradek.broker.replication.replica_manager import ReplicaManager
-from odradek.controller._quorum import default_min_isr, settled_machines
-from odradek.log._directory.log_dir import Lane
+from odradek.controller.elections.quorum import default_min_isr, settled_machines
+from odradek.log.directory.log_dir import Lane
 from odradek.log.errors import StorageError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Guidance, History, Reports, carried, is_tagged, tags_of
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrPartitionError,
@@ -47,6 +46,7 @@ from odradek.network.protocol.messages.stop_replica import (
     StopReplicaRequest,
     StopReplicaResponse,
 )
+from odradek.network.protocol.replica_tags import Guidance, History, Reports, carried, is_tagged, tags_of
 from odradek.network.protocol.uuids import ZERO_UUID
 
 if TYPE_CHECKING:

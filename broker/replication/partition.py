@@ -1,6 +1,6 @@
 """One partition as this broker holds it: leader or follower, its log, its ISR, its high watermark.
 
-All state is guarded by one lock a partition (see `broker/_lock_order.py`). Purgatories are checked, and ISR
+All state is guarded by one lock a partition (see `broker/server/lock_order.py`). Purgatories are checked, and ISR
 changes are submitted, only after the lock is released.
 """
 
@@ -12,32 +12,32 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.replication._replica import events
-from odradek.broker.replication._replica.history import history_at_adoption, store_history
-from odradek.broker.replication._replica.machine import Replica
-from odradek.broker.replication._replica.start import prepare_start_to_follow, take_over_start
-from odradek.broker.replication._replica.state import StoreWait
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
 from odradek.broker.replication.partition_environment import PartitionEnvironment
-from odradek.controller._quorum import machines_of, spanned, spare
+from odradek.broker.replication.replica import events
+from odradek.broker.replication.replica.history import history_at_adoption, store_history
+from odradek.broker.replication.replica.machine import Replica
+from odradek.broker.replication.replica.start import prepare_start_to_follow, take_over_start
+from odradek.broker.replication.replica.state import StoreWait
+from odradek.controller.elections.quorum import machines_of, spanned, spare
+from odradek.log.deletion.cuts import keep_gap, start_after_remote
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
-from odradek.log.partition._changes import Changes
-from odradek.log.partition._cuts import keep_gap, start_after_remote
-from odradek.log.partition._leader_appends import LogAppendInfo, Run, is_flush_due, write_run
 from odradek.log.partition.follower_appends import append_unflushed
+from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_flush_due, write_run
 from odradek.log.partition.leader_epoch import EpochEntry
-from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.local.changes import Changes
+from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records._append_types import CheckedBatch
+from odradek.log.records.append_types import CheckedBatch
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import History
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
+from odradek.network.protocol.replica_tags import History
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.timer._traced_lock import TracedLock
 from odradek.timer.sharing import shared
+from odradek.timer.traced_lock import TracedLock
 
 logger = logging.getLogger("broker.replication.partition")
 

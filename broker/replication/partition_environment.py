@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from odradek.broker.replication._replica.remote_tier import RemoteTier
 from odradek.broker.replication.isr.state import LeaderAndIsr
 from odradek.broker.replication.purgatories import DelayedOperations
+from odradek.broker.replication.replica.remote_tier import RemoteTier
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition

@@ -12,12 +12,12 @@ import threading
 from collections.abc import Callable
 from typing import Final
 
-from odradek.broker.replication._availability import Availability
+from odradek.broker.replication.availability import Availability
 from odradek.broker.replication.partition import Partition
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer._traced_lock import TracedLock
+from odradek.timer.traced_lock import TracedLock
 
 
 class OfflineSlot:

@@ -6,7 +6,7 @@ from collections.abc import Hashable
 from typing import TypeVar
 
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._kept import KeptPurgatory
+from odradek.timer.kept import KeptPurgatory
 from odradek.timer.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory, Watched
 from odradek.timer.timer import Timer

@@ -10,27 +10,22 @@ from typing import Any, Final
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.replication._availability import is_free, when_free
-from odradek.broker.replication._health.activity import Membership
-from odradek.broker.replication._health.doubts import Doubts
-from odradek.broker.replication._health.full_disks import FullDisks
-from odradek.broker.replication._health.missed_news import MissedNews
-from odradek.broker.replication._health.partition_metrics import COUNTS, PartitionMetrics, counts
-from odradek.broker.replication._health.reports import Reporter
-from odradek.broker.replication._health.stalls import hosted_in
-from odradek.broker.replication._leader.awaited_followers import AwaitedFollowers
-from odradek.broker.replication._leader.deletions import delete_and_store
-from odradek.broker.replication._leader.drains import Drains
-from odradek.broker.replication._leader.isr_changes import check_front, maybe_shrink_isr, release_eligible
-from odradek.broker.replication._leader.missed_starts import MissedStarts
-from odradek.broker.replication._leader.replica_selector import ReplicaSelector
-from odradek.broker.replication._leader_appender import LeaderAppender, Write
-from odradek.broker.replication._repair.peers import Peers
-from odradek.broker.replication._repair.repairs import Repairs
-from odradek.broker.replication._replica import events
-from odradek.broker.replication._replica.remote_tier import RemoteTier
-from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
+from odradek.broker.replication.availability import is_free, when_free
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
+from odradek.broker.replication.health.activity import Membership
+from odradek.broker.replication.health.doubts import Doubts
+from odradek.broker.replication.health.full_disks import FullDisks
+from odradek.broker.replication.health.missed_news import MissedNews
+from odradek.broker.replication.health.partition_metrics import COUNTS, PartitionMetrics, counts
+from odradek.broker.replication.health.reports import Reporter
+from odradek.broker.replication.health.stalls import hosted_in
+from odradek.broker.replication.leader.awaited_followers import AwaitedFollowers
+from odradek.broker.replication.leader.deletions import delete_and_store
+from odradek.broker.replication.leader.drains import Drains
+from odradek.broker.replication.leader.isr_changes import check_front, maybe_shrink_isr, release_eligible
+from odradek.broker.replication.leader.missed_starts import MissedStarts
+from odradek.broker.replication.leader.replica_selector import ReplicaSelector
+from odradek.broker.replication.leader_appender import LeaderAppender, Write
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.log_dirs.moves import LogDirMoves
@@ -39,21 +34,26 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partition_environment import AlterPartitionSender, IsrMeters
 from odradek.broker.replication.partitions import OFFLINE, Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
+from odradek.broker.replication.repair.peers import Peers
+from odradek.broker.replication.repair.repairs import Repairs
+from odradek.broker.replication.replica import events
+from odradek.broker.replication.replica.remote_tier import RemoteTier
+from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import (
     DeleteRecordsResult,
 )
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
-from odradek.log._directory.log_dir import Lane
-from odradek.log._disk import awaited
+from odradek.log.directory.log_dir import Lane
 from odradek.log.errors import StorageError
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.producers.producer_entry import VerificationGuard
-from odradek.log.records.validation import AppendOrigin
+from odradek.log.producers.entry import VerificationGuard
+from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.platform.disk import awaited
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
 from odradek.timer.scheduler import Scheduler

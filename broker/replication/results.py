@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
-    from odradek.log.partition.fetch_data import FetchIsolation
-    from odradek.log.records.validation import Conversion
+    from odradek.log.partition.local.fetch_data import FetchIsolation
+    from odradek.log.records.validation.appends import Conversion
 
 CONSUMER_REPLICA_ID = -1
 DEBUGGING_REPLICA_ID = -2

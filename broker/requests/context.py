@@ -10,32 +10,32 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.cluster.features import Features
-from odradek.broker.fetching.conversion_queue import ConversionQueue, RunConversion, run_at_once
-from odradek.broker.replication._leader.isolation import Isolation
+from odradek.broker.replication.leader.isolation import Isolation
 from odradek.broker.replication.waiting.action_queue import ActionQueue
-from odradek.broker.requests._holds.purgatory import Holds
-from odradek.broker.requests._read_ahead import ReadAhead
-from odradek.broker.requests._subsystems import Administration, Authorization, Coordinators, Shares, Storage
+from odradek.broker.requests.conversion_queue import ConversionQueue, RunConversion, run_at_once
+from odradek.broker.requests.hold_purgatory import Holds
+from odradek.broker.requests.read_ahead import ReadAhead
 from odradek.broker.requests.start_gate import StartGate
+from odradek.broker.requests.subsystems import Administration, Authorization, Coordinators, Shares, Storage
 from odradek.broker.security.revocations import Revocations
 from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.timer.worker import Workers
 
 if TYPE_CHECKING:
-    from odradek.broker._tiering.shared import Tiering
+    from odradek.broker.cluster.loopback_hint import LoopbackHint
     from odradek.broker.cluster.metadata_cache import MetadataCache
     from odradek.broker.config.kafka_config import KafkaConfig
-    from odradek.broker.metrics import MetricsRegistry
-    from odradek.broker.quotas.quotas import Quotas
-    from odradek.broker.requests._loopback_hint import LoopbackHint
+    from odradek.broker.monitoring.metrics import MetricsRegistry
+    from odradek.broker.monitoring.telemetry.receiver import ClientTelemetry
+    from odradek.broker.quotas.manager import Quotas
+    from odradek.broker.security.delegation_tokens import TokenManager
     from odradek.broker.security.peers import PeerSecurity
-    from odradek.broker.security.tokens.manager import TokenManager
-    from odradek.broker.telemetry.telemetry import ClientTelemetry
+    from odradek.broker.tiering.shared import Tiering
     from odradek.controller.controller import Controller
-    from odradek.controller.zk.admin import AdminZkClient
+    from odradek.controller.topics.admin import AdminZkClient
     from odradek.controller.zk.client import ZkClient
     from odradek.log.topic_partition import TopicPartition
-    from odradek.network.protocol._machine_tags import Machine
+    from odradek.network.protocol.machine_tags import Machine
     from odradek.timer.chance import Chance
     from odradek.timer.clock import Clock
     from odradek.timer.news import News

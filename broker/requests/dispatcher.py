@@ -1,7 +1,7 @@
 """From a request off the wire to its handler, and from whatever the handler raises to an answer.
 
 The rules are Kafka's: a key that is not served, a version out of range or a body that cannot be parsed close the
-connection without an answer (a key that no API has is refused earlier, in `network/server/request_reader.py`);
+connection without an answer (a key that no API has is refused earlier, in `network/server/reactor/request_reader.py`);
 ApiVersions with an unknown version is answered in version 0. The handler table decides what is served. Every failure of
 a handler is answered in the API's error form, and only where the API has no such form (Produce with acks=0, a request
 whose bytes are wrong) the connection is closed.
@@ -14,18 +14,18 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from odradek.broker.cluster.features import NEEDS_KAFKA4
-from odradek.broker.requests._failures import fail_call, refuse_malformed
-from odradek.broker.requests._group_gate import GATED, GroupGate
-from odradek.broker.requests._holds.coordinators import GROUP_APIS, holds_for_groups
-from odradek.broker.requests._holds.purgatory import resumes
-from odradek.broker.requests._isolated import is_turned_away
-from odradek.broker.requests._signs_of_life import note_unserved
-from odradek.broker.requests.broker_requests import is_from_broker
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.failures import fail_call, refuse_malformed
+from odradek.broker.requests.gates.broker_requests import is_from_broker
+from odradek.broker.requests.gates.busy_groups import GATED, GroupGate
+from odradek.broker.requests.gates.isolation import is_turned_away
+from odradek.broker.requests.gates.signs_of_life import note_unserved
+from odradek.broker.requests.hold_purgatory import resumes
+from odradek.broker.requests.holds.coordinators import GROUP_APIS, holds_for_groups
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call
 from odradek.network.protocol.errors import ProtocolError
-from odradek.network.server.refusal import refusal, unserved
-from odradek.network.server.request import Request
+from odradek.network.server.requests.refusal import refusal, unserved
+from odradek.network.server.requests.request import Request
 
 logger = logging.getLogger("broker.requests.dispatcher")
 

@@ -11,15 +11,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.quotas.rates import UNLIMITED
 from odradek.broker.requests.registry import MAX_INT, Call
-from odradek.controller.zk import paths
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
     from odradek.broker.quotas.client_quota import ClientQuota
-    from odradek.broker.quotas.quotas import Quotas
+    from odradek.broker.quotas.manager import Quotas
     from odradek.broker.requests.context import BrokerContext
-    from odradek.network.server.request import Request
+    from odradek.network.server.requests.request import Request
 
 _PERCENT_OF_A_NANOSECOND: Final = 100 / 1e9
 _PRODUCE: Final = int(ApiKey.PRODUCE)

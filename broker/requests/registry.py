@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.broker.requests.context import BrokerContext
     from odradek.network.protocol.header import RequestHeader
-    from odradek.network.server.connection_info import ConnectionInfo
-    from odradek.network.server.request import Request
+    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.requests.request import Request
 
 RequestT = TypeVar("RequestT")
 

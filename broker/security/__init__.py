@@ -1,1 +1,1 @@
-"""What is known of users, quotas and access, for the APIs that tell of it."""
+"""Who a client is and what it may do: TLS, SASL, delegation tokens and ACLs."""

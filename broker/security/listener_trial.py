@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from odradek.broker.config.keys import ConfigError
-from odradek.network.server.acceptor import bind
-from odradek.network.server.server_config import ListenerConfig
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.network.server.config import ListenerConfig
+from odradek.network.server.reactor.acceptor import bind
 
 if TYPE_CHECKING:
     from odradek.broker.config.listener_values import Levels

@@ -1,7 +1,7 @@
 """What stands between a listener's sockets and its requests, by its security protocol.
 
-Below the framing a transport (`network/server/transport.py`): the socket itself, or TLS. Above it an authenticator
-(`network/server/authenticator.py`): none, or SASL. Both are made for each connection by a factory of the listener.
+Below the framing a transport (`network/server/connections/transport.py`): the socket itself, or TLS. Above it an authenticator
+(`network/server/connections/authenticator.py`): none, or SASL. Both are made for each connection by a factory of the listener.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ import ssl
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listener_values import Levels, ListenerValues
 from odradek.broker.config.listeners import TLS_PROTOCOLS
 from odradek.broker.security.principal_mapping import NoMatchingRule, PrincipalMapper
 from odradek.broker.security.sasl.jaas_sources import java_property
-from odradek.network.server.tls_transport import HandshakeFailed, TlsTransport
-from odradek.network.server.transport import PlaintextTransport, Transport, TransportFactory
+from odradek.network.server.connections.tls_transport import HandshakeFailed, TlsTransport
+from odradek.network.server.connections.transport import PlaintextTransport, Transport, TransportFactory
 from odradek.network.tls.certificates import distinguished_name, not_after, subject
 from odradek.network.tls.settings import TlsSettings, check_replaceable, is_current, read_settings
 from odradek.network.tls.stores import TlsConfigError
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.broker.config.listeners import Endpoint
     from odradek.broker.security.sasl.listeners import SaslListeners
-    from odradek.network.server.authenticator import AuthenticatorFactory
+    from odradek.network.server.connections.authenticator import AuthenticatorFactory
 
 logger = logging.getLogger("broker.security.listeners")
 

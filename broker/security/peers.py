@@ -9,7 +9,7 @@ from __future__ import annotations
 import ssl
 from typing import TYPE_CHECKING
 
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listener_values import ListenerValues
 from odradek.broker.config.listeners import TLS_PROTOCOLS
 from odradek.broker.security.sasl.peer_logins import PeerLogins

@@ -10,8 +10,8 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from odradek.broker.config.keys import ConfigError
-from odradek.network.java_regex.pattern import PatternError, compile_java, replace
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.network.inputs.java_regex import PatternError, compile_java, replace
 
 _RULE = r"(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?)"
 _PARSER = re.compile(_RULE)

@@ -11,9 +11,9 @@ import os
 from collections.abc import Mapping
 from typing import Any
 
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.security.sasl.jaas_sources import java_property
-from odradek.network.client._mechanisms import LOGIN_MODULES
+from odradek.network.client.mechanisms import LOGIN_MODULES
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import JaasFile
 

@@ -13,8 +13,8 @@ import ssl
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.broker.config.broker_keys import BROKER_KEYS
-from odradek.broker.config.keys import ConfigError, parse_value
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.definition import ConfigError, parse_value
 from odradek.broker.security.sasl.jaas_sources import java_property
 from odradek.network.tls.settings import TlsSettings, is_current, read_settings
 from odradek.network.tls.stores import TlsConfigError

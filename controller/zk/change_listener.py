@@ -11,11 +11,11 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from odradek.controller.zk.access import ZnodeAccess
 from odradek.controller.zk.ops import Delete
-from odradek.controller.zk.paths import sequence_of
 from odradek.controller.zk.reruns import Reruns
 from odradek.controller.zk.session import ChildHandler, SessionExpiredError, SessionHandler
+from odradek.controller.zk.znodes.access import ZnodeAccess
+from odradek.controller.zk.znodes.paths import sequence_of
 from odradek.timer.worker import Workers
 
 if TYPE_CHECKING:

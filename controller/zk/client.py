@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from odradek.controller.zk.brokers import BrokerZnodes
-from odradek.controller.zk.configs import ConfigZnodes
-from odradek.controller.zk.consumers import ConsumerZnodes
-from odradek.controller.zk.notifications import NotificationZnodes
-from odradek.controller.zk.tokens import TokenZnodes
-from odradek.controller.zk.topics import TopicZnodes
+from odradek.controller.zk.znodes.brokers import BrokerZnodes
+from odradek.controller.zk.znodes.configs import ConfigZnodes
+from odradek.controller.zk.znodes.consumers import ConsumerZnodes
+from odradek.controller.zk.znodes.notifications import NotificationZnodes
+from odradek.controller.zk.znodes.tokens import TokenZnodes
+from odradek.controller.zk.znodes.topics import TopicZnodes
 
 
 class ZkClient(BrokerZnodes, TopicZnodes, ConfigZnodes, NotificationZnodes, ConsumerZnodes, TokenZnodes):

@@ -8,6 +8,7 @@ from functools import partial
 from itertools import chain
 
 from odradek.log.cleaner.cleanable import LogToClean
+from odradek.log.cleaner.compacted import Removals, change_removals, removals_of
 from odradek.log.cleaner.output import new_cleaned_segment, open_cleaned_segment, split_live_segment
 from odradek.log.cleaner.passes import CleaningPasses, Progress, Replace, read_segment
 from odradek.log.cleaner.plan import CleaningPlan, plan_cleaning
@@ -15,12 +16,11 @@ from odradek.log.cleaner.survivors import CleanerStats
 from odradek.log.cleaner.swap import replace_segments
 from odradek.log.errors import LogCleaningAbortedError
 from odradek.log.files.names import CLEANED_SUFFIX
-from odradek.log.files.segment import LogSegment, SegmentOffsetOverflowError
-from odradek.log.partition._compacted import Removals, change_removals, removals_of
-from odradek.log.partition._damage import seal_segment
+from odradek.log.partition.damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.segments.segment import LogSegment, SegmentOffsetOverflowError
 from odradek.log.topic_partition import TopicPartition
 
 logger = logging.getLogger("log.cleaner.cleaning_pass")

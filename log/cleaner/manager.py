@@ -10,18 +10,18 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import islice
 
-from odradek.log._directory.admission import GO, REFUSE, Use
-from odradek.log.cleaner._loans import Loans
-from odradek.log.cleaner._positions import Positions
 from odradek.log.cleaner.cleanable import LogToClean, cleanable_offsets, is_candidate, log_to_clean
+from odradek.log.cleaner.loans import Loans
+from odradek.log.cleaner.positions import Positions
+from odradek.log.directory.admission import GO, REFUSE, Use
 from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT
-from odradek.log.partition._damage import damage_of
+from odradek.log.partition.damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._traced_lock import TracedLock, waiting_for
 from odradek.timer.clock import Clock
 from odradek.timer.news import News, of_error
+from odradek.timer.traced_lock import TracedLock, waiting_for
 
 logger = logging.getLogger("log.cleaner.manager")
 

@@ -13,14 +13,14 @@ from functools import partial
 from operator import ge
 from typing import IO
 
-from odradek._platform import IS_WINDOWS
-from odradek._platform.files import os
-from odradek.log._disk import watched, watched_read
 from odradek.log.config import MAX_INT64
 from odradek.log.files.handles import pwrite_fully
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.spare_descriptors import with_spare
-from odradek.log.records._bulk import native
+from odradek.log.records.scan.bulk import native
+from odradek.platform import IS_WINDOWS
+from odradek.platform.disk import watched, watched_read
+from odradek.platform.files import os
 
 SLOT_SIZE = 24
 """The memory for each key: 16 bytes in the table, and 8 for the buffer of recent keys."""

@@ -9,12 +9,17 @@ from odradek.log.cleaner.swap import replace_segments
 from odradek.log.config import LogConfig
 from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.open_file_bound import OpenFileBound
-from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError, delete_segment_files
-from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records._bulk import Scan
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
+from odradek.log.records.scan.bulk import Scan
+from odradek.log.segments.segment import (
+    MAX_RELATIVE_OFFSET,
+    LogSegment,
+    SegmentOffsetOverflowError,
+    delete_segment_files,
+)
 from odradek.log.topic_partition import TopicPartition
 
 logger = logging.getLogger("log.cleaner.output")

@@ -17,13 +17,13 @@ from odradek.log.cleaner.plan import CleaningPlan, DirtySegment, SourceSegment, 
 from odradek.log.cleaner.survivors import CleanerStats, RetentionRules
 from odradek.log.cleaner.transactions import CleanedTransactions
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files._bulk_reads import scan_file
-from odradek.log.files._seals import UNKNOWN, read_seal
-from odradek.log.files.file_records import FileRecords
 from odradek.log.files.names import CLEANED_SUFFIX
-from odradek.log.files.segment import LogSegment, delete_segment_files
-from odradek.log.records._bulk import IN_TRANSACTION, KEYS, Scan
+from odradek.log.files.seals import UNKNOWN, read_seal
 from odradek.log.records.batch import RecordBatch
+from odradek.log.records.scan.bulk import IN_TRANSACTION, KEYS, Scan
+from odradek.log.segments.bulk_reads import scan_file
+from odradek.log.segments.file_records import FileRecords
+from odradek.log.segments.segment import LogSegment, delete_segment_files
 
 Progress = Callable[[int], None]
 """Told how many bytes are read or written, 0 before files are touched by their names, which may be another's once the

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from odradek.log.cleaner.cleanable import LogToClean
 from odradek.log.cleaner.survivors import LastRecord
 from odradek.log.config import MAX_INT64, LogConfig
-from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
-from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.producers.producer_entry import ProducerStateEntry
+from odradek.log.producers.entry import ProducerStateEntry
+from odradek.log.segments.segment import MAX_RELATIVE_OFFSET, LogSegment
+from odradek.log.segments.txn_index import AbortedTxn
 from odradek.log.topic_partition import TopicPartition
 
 _MAX_GROUP_SEGMENTS = 128

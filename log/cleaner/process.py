@@ -19,14 +19,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import IO, Any, NoReturn
 
-from odradek._platform.processes import die
 from odradek.log.cleaner.passes import CleaningPasses, Progress, Replace
 from odradek.log.cleaner.plan import CleaningPlan
 from odradek.log.cleaner.survivors import CleanerStats
 from odradek.log.errors import LogCleaningAbortedError, LogError
 from odradek.log.files.names import CLEANED_SUFFIX
-from odradek.log.files.segment import delete_segment_files
-from odradek.log.helper_process import leave_signals_to_the_broker, reap, start_helper
+from odradek.log.segments.segment import delete_segment_files
+from odradek.platform.helper_process import leave_signals_to_the_broker, reap, start_helper
+from odradek.platform.processes import die
 
 MIN_BYTES = 1 << 20
 """A cleaning that reads less is done by the thread itself: a process takes as long to start."""

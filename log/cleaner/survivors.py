@@ -11,12 +11,12 @@ from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.transactions import CleanedTransactions
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
-from odradek.log.records._bulk import IN_TRANSACTION, KEYS, Scan, native, scan
-from odradek.log.records._python_bulk import NO_VALUE
 from odradek.log.records.batch import HEADER_SIZE, LOG_APPEND_TIME, NO_TIMESTAMP, RecordBatch, write_header
-from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT, Codec
+from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT, Codec
 from odradek.log.records.old_formats import LegacyBatch, encode_message, encode_wrapper
 from odradek.log.records.record import BatchBuilder, batch_attributes, record_bytes
+from odradek.log.records.scan.bulk import IN_TRANSACTION, KEYS, Scan, native, scan
+from odradek.log.records.scan.python_bulk import NO_VALUE
 
 
 class LastRecord(NamedTuple):

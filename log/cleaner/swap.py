@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from odradek.log.files._seals import unseal
+from odradek.log.deletion.cuts import discard_snapshots_of
+from odradek.log.deletion.holders import wait_for_holders
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import SWAP_SUFFIX
-from odradek.log.files.segment import LogSegment
-from odradek.log.partition._cuts import discard_snapshots_of
-from odradek.log.partition._holders import wait_for_holders
+from odradek.log.files.seals import unseal
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.segments.segment import LogSegment
 from odradek.log.topic_partition import TopicPartition
 
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
+from odradek.log.segments.txn_index import AbortedTxn, TransactionIndex
 
 
 @dataclass(slots=True)

@@ -1,1 +1,1 @@
-"""The files of a partition and of a log directory, each with its format."""
+"""File names, descriptors, and the small files of a partition or log directory, each with its format."""

@@ -9,17 +9,17 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Generic, TypeVar
 
-from odradek._platform import IS_WINDOWS
-from odradek._platform.files import os, read_bytes
-from odradek.log._disk import full_sync, watched, watched_close, watched_read
 from odradek.log.errors import CorruptCheckpointError, StorageError
-from odradek.log.files._read_errors import read_file
 from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
+from odradek.log.files.read_errors import read_file
 from odradek.log.files.spare_descriptors import open_with_spare, opened_with_spare, with_spare
 from odradek.log.records.checksum import crc32c
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._traced_lock import TracedLock
+from odradek.platform import IS_WINDOWS
+from odradek.platform.disk import full_sync, watched, watched_close, watched_read
+from odradek.platform.files import os, read_bytes
 from odradek.timer.sharing import shared
+from odradek.timer.traced_lock import TracedLock
 
 logger = logging.getLogger("log.management.loader")
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from odradek.log._disk import watched_close
 from odradek.log.files.handles import pread_fully
+from odradek.platform.disk import watched_close
 
 Piece = tuple[memoryview, object]
 """Bytes, and an owner that stays referenced until they have been sent."""

@@ -7,13 +7,13 @@ import logging
 import sys
 from contextlib import suppress
 
-from odradek._platform import IS_WINDOWS
-from odradek._platform.files import fcntl, os
-from odradek.log._disk import watched
-from odradek.log.files._read_errors import read_at
+from odradek.log.files.read_errors import read_at
 from odradek.log.files.spare_descriptors import with_spare
-from odradek.timer._traced_lock import TracedLock
+from odradek.platform import IS_WINDOWS
+from odradek.platform.disk import watched
+from odradek.platform.files import fcntl, os
 from odradek.timer.sharing import shared
+from odradek.timer.traced_lock import TracedLock
 
 if sys.platform != "win32":
     import resource

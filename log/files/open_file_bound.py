@@ -13,11 +13,11 @@ from threading import Lock
 from typing import Protocol, TypeVar
 from weakref import WeakSet
 
-from odradek._platform.files import os
-from odradek.log._disk import watched
 from odradek.log.files.handles import NamedFile
 from odradek.log.files.spare_descriptors import NO_DESCRIPTOR as NO_DESCRIPTOR
 from odradek.log.files.spare_descriptors import with_spare
+from odradek.platform.disk import watched
+from odradek.platform.files import os
 
 T = TypeVar("T")
 

@@ -8,11 +8,11 @@ import os
 import re
 from pathlib import Path
 
-from odradek._platform.files import read_bytes
-from odradek.log._disk import watched, watched_read
 from odradek.log.errors import InconsistentMetadataError, StorageError
 from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.spare_descriptors import with_spare
+from odradek.platform.disk import watched, watched_read
+from odradek.platform.files import read_bytes
 
 PARTITION_METADATA = "partition.metadata"
 _ZERO_ID = bytes(16)

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
-from odradek._platform.files import os
-from odradek.log._disk import watched, watched_close
-from odradek.timer._traced_lock import TracedLock
+from odradek.platform.disk import watched, watched_close
+from odradek.platform.files import os
+from odradek.timer.traced_lock import TracedLock
 
 T = TypeVar("T")
 

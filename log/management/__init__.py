@@ -1,1 +1,1 @@
-"""Many logs: directories, loading and recovery, retention, deletion, moves."""
+"""The log manager: all logs of a broker, their regular maintenance, their moves, and their scrub and repair."""

@@ -7,7 +7,7 @@ from collections import Counter
 from odradek.log.errors import LogError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._traced_lock import TracedLock
+from odradek.timer.traced_lock import TracedLock
 
 
 class LogTable:

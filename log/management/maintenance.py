@@ -7,17 +7,17 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 
-from odradek.log._directory.log_dir import LogDir
 from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.config import MAX_INT64
+from odradek.log.deletion.retention import delete_old_segments
+from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import LogError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint
-from odradek.log.management._set_aside import recount_set_aside
 from odradek.log.management.log_table import LogTable
-from odradek.log.management.manager_settings import LogManagerSettings
-from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.management.set_aside import recount_set_aside
+from odradek.log.management.settings import LogManagerSettings
+from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.retention import delete_old_segments
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.news import News, of_error
 

@@ -1,7 +1,7 @@
 """All logs of a broker, in several log directories.
 
 A directory whose disk fails goes offline with its logs and the broker goes on with the others. A log reports I/O
-errors under its own lock, so the report only takes `_failure_lock` (see `broker/_lock_order.py`).
+errors under its own lock, so the report only takes `_failure_lock` (see `broker/server/lock_order.py`).
 """
 
 from __future__ import annotations
@@ -14,12 +14,13 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek._platform.files import long_path
-from odradek.log._directory.admission import GO, Use
-from odradek.log._directory.log_dir import LogDir
-from odradek.log._disk import watched
-from odradek.log.cleaner.cleaner_threads import CleanerConfig, LogCleaner
+from odradek.log.cleaner.threads import CleanerConfig, LogCleaner
 from odradek.log.config import LogConfig
+from odradek.log.deletion.cuts import cut_tail, start_over
+from odradek.log.deletion.directories import DeletionQueue
+from odradek.log.directory.admission import GO, Use
+from odradek.log.directory.identity import LogDirLayoutError, check_distinct
+from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import InconsistentTopicIdError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.files.handles import raise_descriptor_limit
@@ -31,25 +32,24 @@ from odradek.log.files.meta_properties import (
 )
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
-from odradek.log.management._creations import Creations
-from odradek.log.management._last_run import note_loaded
-from odradek.log.management._scrubber import Scrubber
-from odradek.log.management.deletion import DeletionQueue
-from odradek.log.management.dir_identity import LogDirLayoutError, check_distinct
-from odradek.log.management.loader import LoadOptions, open_log
-from odradek.log.management.log_dir_loading import LoadProgress, close_logs, closing_threads, load_log_dir
-from odradek.log.management.log_metrics import LogMetrics
+from odradek.log.management.creations import Creations
 from odradek.log.management.log_table import LogTable
 from odradek.log.management.maintenance import LogMaintenance
-from odradek.log.management.manager_settings import DEFAULT_SETTINGS, LogManagerSettings
+from odradek.log.management.metrics import LogMetrics
 from odradek.log.management.moves import LogMoves
-from odradek.log.management.strays import FindAssignment, StrayReview, apply_rename
+from odradek.log.management.scrubber import Scrubber
+from odradek.log.management.settings import DEFAULT_SETTINGS, LogManagerSettings
 from odradek.log.management.topic_configs import TopicConfigs
-from odradek.log.partition._cuts import cut_tail, start_over
-from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.producers.producer_state import ProducerStateConfig
+from odradek.log.producers.state import ProducerStateConfig
+from odradek.log.recovery.last_run import note_loaded
+from odradek.log.recovery.loader import LoadOptions, open_log
+from odradek.log.recovery.log_dir_loading import LoadProgress, close_logs, closing_threads, load_log_dir
+from odradek.log.recovery.strays import FindAssignment, StrayReview, apply_rename
 from odradek.log.topic_partition import TopicPartition
+from odradek.platform.disk import watched
+from odradek.platform.files import long_path
 from odradek.timer.chance import Chance
 from odradek.timer.metrics import NULL_METRICS, Metrics
 

@@ -11,19 +11,19 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 
-from odradek._platform.files import long_path, waiting_at_most
-from odradek.log._disk import watched
 from odradek.log.cleaner.manager import CleanerManager
+from odradek.log.deletion.directories import DeletionQueue
+from odradek.log.directory.identity import LogDirLayoutError
 from odradek.log.errors import LogDirNotFoundError, StorageError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import DirectoryKind, current_dir_name, renamed_dir_name, spare_dir_name
-from odradek.log.management.deletion import DeletionQueue
-from odradek.log.management.dir_identity import LogDirLayoutError
-from odradek.log.management.log_metrics import LogMetrics
 from odradek.log.management.log_table import LogTable
 from odradek.log.management.maintenance import LogMaintenance
+from odradek.log.management.metrics import LogMetrics
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.platform.disk import watched
+from odradek.platform.files import long_path, waiting_at_most
 from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.management.moves")

@@ -1,1 +1,1 @@
-"""The log of one partition: its appends, reads, offsets, leader epochs, recovery, cuts and retention."""
+"""The log of one partition: its appends, reads, offsets and leader epochs."""

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from odradek._platform import IS_WINDOWS
-from odradek._platform.files import os, retry_whole
-from odradek.log._disk import watched
 from odradek.log.errors import (
     InconsistentTopicIdError,
 )
-from odradek.log.files._missing_front import NO_FRONT, write_missing_front
 from odradek.log.files.checkpoint import fsync_directory, write_recorded_start
+from odradek.log.files.missing_front import NO_FRONT, write_missing_front
 from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
-from odradek.log.partition._start.value import Stored
-from odradek.log.partition.base import LogBase
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
+from odradek.log.partition.start.value import Stored
+from odradek.log.partition.state import LogBase
+from odradek.platform import IS_WINDOWS
+from odradek.platform.disk import watched
+from odradek.platform.files import os, retry_whole
 
 _BITS_OF_CHARACTER = 6
 

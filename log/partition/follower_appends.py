@@ -14,12 +14,12 @@ from odradek.log.errors import (
     OffsetsOutOfOrderError,
     UnexpectedAppendOffsetError,
 )
-from odradek.log.files.segment import MAX_RELATIVE_OFFSET
-from odradek.log.partition._leader_appends import LogAppendInfo
+from odradek.log.partition.leader_appends import LogAppendInfo
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.producers.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, ProducerStateEntry
+from odradek.log.producers.entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, ProducerStateEntry
 from odradek.log.records.batch import CONTROL_MASK, MAX_INT32, TRANSACTIONAL_MASK, Buffer, RecordBatch
-from odradek.log.records.validation import AppendOrigin, Produced, scan_replicated
+from odradek.log.records.validation.appends import AppendOrigin, Produced, scan_replicated
+from odradek.log.segments.segment import MAX_RELATIVE_OFFSET
 
 logger = logging.getLogger("log.appends")
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from odradek.log.files.checkpoint import CheckpointFile, parse_integer
-from odradek.timer._traced_lock import TracedLock
+from odradek.timer.traced_lock import TracedLock
 
 logger = logging.getLogger("log.leader_epoch")
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from odradek.log.errors import CorruptIndexError, CorruptRecordError
-from odradek.log.files.file_records import parse_batch
-from odradek.log.files.segment import LogSegment
-from odradek.log.partition._damage import damage_of
-from odradek.log.partition._read_checks import note_evictions
-from odradek.log.partition.offset_metadata import TimestampAndOffset
+from odradek.log.partition.damage import damage_of
+from odradek.log.partition.local.offset_metadata import TimestampAndOffset
+from odradek.log.partition.local.read_checks import note_evictions
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import iter_records
+from odradek.log.segments.file_records import parse_batch
+from odradek.log.segments.segment import LogSegment
 
 # Instead of a time.
 LATEST_TIMESTAMP = -1  # the log end

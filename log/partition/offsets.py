@@ -12,12 +12,12 @@ from odradek.log.errors import (
     LogError,
     OffsetOutOfRangeError,
 )
-from odradek.log.partition._changes import WATERMARK
-from odradek.log.partition._start import events
-from odradek.log.partition._start.machine import Effect
-from odradek.log.partition._start.owner import take
 from odradek.log.partition.durability import LogDurability
-from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.local.changes import WATERMARK
+from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.start import events
+from odradek.log.partition.start.machine import Effect
+from odradek.log.partition.start.owner import take
 
 logger = logging.getLogger("log.partition_log")
 

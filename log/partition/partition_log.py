@@ -21,24 +21,24 @@ from odradek.log.errors import (
     StorageError,
 )
 from odradek.log.files.checkpoint import CheckpointFile, remove_start
-from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.partition._damage import readable_until, seal_segment
+from odradek.log.partition.damage import readable_until, seal_segment
 from odradek.log.partition.durability import LogDurability
-from odradek.log.partition.fetch_data import FetchDataInfo, FetchIsolation
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
-from odradek.log.partition.local_log import LocalLog
-from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.local.fetch_data import FetchDataInfo, FetchIsolation
+from odradek.log.partition.local.local_log import LocalLog
+from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.offsets import LogOffsets
-from odradek.log.producers.producer_state import (
+from odradek.log.producers.state import (
     ActiveProducer,
     CompletedTxn,
     ProducerAppendInfo,
     ProducerStateManager,
     VerificationGuard,
 )
+from odradek.log.segments.txn_index import AbortedTxn
 
 if TYPE_CHECKING:
-    from odradek.log.files.segment import LogSegment
+    from odradek.log.segments.segment import LogSegment
 
 logger = logging.getLogger("log.partition_log")
 

@@ -12,15 +12,15 @@ import logging
 from typing import TYPE_CHECKING
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files._read_errors import read_at
-from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN, BatchMetadata, ProducerStateEntry
+from odradek.log.files.read_errors import read_at
+from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN, BatchMetadata, ProducerStateEntry
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch, increment_sequence
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from odradek.log.files.segment import LogSegment
-    from odradek.log.files.segments import LogSegments
+    from odradek.log.segments.collection import LogSegments
+    from odradek.log.segments.segment import LogSegment
 
 logger = logging.getLogger("log.earlier_batches")
 

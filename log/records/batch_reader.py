@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from odradek._platform.files import os
 from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, RecordBatch, peek
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
+from odradek.platform.files import os
 
 READ_SIZE = 1 << 20
 

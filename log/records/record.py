@@ -32,7 +32,7 @@ from odradek.log.records.batch import (
     increment_sequence,
     write_header,
 )
-from odradek.log.records.compression import DECOMPRESSION_LIMIT, Codec, compress, decompress
+from odradek.log.records.compression.codecs import DECOMPRESSION_LIMIT, Codec, compress, decompress
 from odradek.log.records.varint import decode_varint, decode_varlong, encode_varint, encode_varlong
 
 Header = tuple[str, bytes | None]

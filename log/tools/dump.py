@@ -13,18 +13,18 @@ from pathlib import Path
 from typing import Any
 
 from odradek.log.errors import CorruptIndexError, InvalidRecordError, LogError
-from odradek.log.files._index_entries import OFFSET_ENTRY, TIME_ENTRY
 from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, OffsetCheckpoint
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
-from odradek.log.files.txn_index import TransactionIndex
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, leader_epoch_checkpoint
-from odradek.log.producers.producer_snapshot import read_snapshot
+from odradek.log.producers.snapshot import read_snapshot
 from odradek.log.records.batch import CREATE_TIME, LOG_APPEND_TIME, RecordBatch
 from odradek.log.records.batch_reader import read_batches
-from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT, Codec
+from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT, Codec
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import ControlType, Record, control_type_of, iter_records, parse_end_txn_marker
+from odradek.log.segments.index_entries import OFFSET_ENTRY, TIME_ENTRY
+from odradek.log.segments.txn_index import TransactionIndex
 
 RecordDecoder = Callable[[Record], tuple[str | None, str | None]]
 """Turns a record into the texts of its key and its payload."""

@@ -10,11 +10,8 @@ from itertools import pairwise, zip_longest
 from pathlib import Path
 
 from odradek.log.config import MAX_INT64
+from odradek.log.directory.processes import process_directories
 from odradek.log.errors import CorruptSnapshotError, LogError
-from odradek.log.files._batch_scan import Intact
-from odradek.log.files._missing_front import MISSING_FRONT
-from odradek.log.files._processes import process_directories
-from odradek.log.files._seals import lost_bases, read_seal, read_seals
 from odradek.log.files.checkpoint import (
     OFFSET_CHECKPOINTS,
     RECORDED_START,
@@ -26,6 +23,7 @@ from odradek.log.files.checkpoint import (
 )
 from odradek.log.files.handles import file_names
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
+from odradek.log.files.missing_front import MISSING_FRONT
 from odradek.log.files.names import (
     CLEAN_SHUTDOWN_FILE,
     INDEX_SUFFIXES,
@@ -37,15 +35,17 @@ from odradek.log.files.names import (
     segment_bases,
 )
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
-from odradek.log.partition._index_checks import MISSING
-from odradek.log.partition._segment_check import Expected, SegmentCheck
+from odradek.log.files.seals import lost_bases, read_seal, read_seals
+from odradek.log.integrity.index_checks import MISSING
+from odradek.log.integrity.segment_check import Expected, SegmentCheck
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, LeaderEpochCache, leader_epoch_checkpoint
-from odradek.log.producers.producer_snapshot import list_snapshots, read_snapshot, snapshot_name
+from odradek.log.producers.snapshot import list_snapshots, read_snapshot, snapshot_name
 from odradek.log.records.batch import MAX_INT32
-from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
+from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import control_type_of, iter_records, record_bytes
-from odradek.log.records.record_walk import walk_records
+from odradek.log.records.scan.record_walk import walk_records
+from odradek.log.segments.batch_scan import Intact
 from odradek.timer.plurals import counted
 
 

@@ -12,9 +12,7 @@ import threading
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from odradek.network.client._any_broker import AnyBroker
-from odradek.network.client._long_waits import LongWaits
-from odradek.network.client._lookout import Lookout
+from odradek.network.client.any_broker import AnyBroker
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, TopicMetadata
 from odradek.network.client.connection import (
     AuthenticationFailed,
@@ -24,11 +22,13 @@ from odradek.network.client.connection import (
     SocketWrapper,
 )
 from odradek.network.client.connection_pool import ConnectionPool, UnsupportedVersion, Versions
-from odradek.network.protocol._replica_tags import MARK
+from odradek.network.client.long_waits import LongWaits
+from odradek.network.client.lookout import Lookout
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.network.protocol.replica_tags import MARK
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Request

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from odradek.network.protocol._replica_tags import Isolated, Standing, carried
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.replica_tags import Isolated, Standing, carried
 from odradek.network.protocol.uuids import ZERO_UUID
 
 if TYPE_CHECKING:

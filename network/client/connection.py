@@ -16,16 +16,16 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from odradek._platform import IS_WINDOWS
-from odradek._platform.sockets import refuse_quickly, send_joined
-from odradek.network._sockets import AuthenticationFailed as AuthenticationFailed
-from odradek.network._sockets import ConnectionFailed as ConnectionFailed
-from odradek.network._sockets import Secured as Secured
-from odradek.network._sockets import Session as Session
-from odradek.network._sockets import SocketWrapper as SocketWrapper
 from odradek.network.addresses import ipv4_first
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request_parts
+from odradek.network.socket_wrappers import AuthenticationFailed as AuthenticationFailed
+from odradek.network.socket_wrappers import ConnectionFailed as ConnectionFailed
+from odradek.network.socket_wrappers import Secured as Secured
+from odradek.network.socket_wrappers import Session as Session
+from odradek.network.socket_wrappers import SocketWrapper as SocketWrapper
+from odradek.platform import IS_WINDOWS
+from odradek.platform.sockets import refuse_quickly, send_joined
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Request, Response

@@ -10,8 +10,6 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from odradek.network.client._history import Doubling, History
-from odradek.network.client._long_waits import LongWaits
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.client.connection import (
     AuthenticationFailed,
@@ -20,6 +18,8 @@ from odradek.network.client.connection import (
     RequestTimedOut,
     SocketWrapper,
 )
+from odradek.network.client.history import Doubling, History
+from odradek.network.client.long_waits import LongWaits
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest

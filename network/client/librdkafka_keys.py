@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from odradek.network.client._mechanisms import LOGIN_MODULES
+from odradek.network.client.mechanisms import LOGIN_MODULES
 from odradek.network.config_providers import ParseProperties
+from odradek.network.inputs.text_files import read_text
 from odradek.network.oauth.keys import HANDLER
 from odradek.network.sasl.jaas import format_module, parse_single
-from odradek.network.text_files import read_text
 
 _PEM = {
     "ssl.ca": "ssl.truststore.certificates",

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from odradek.network.client._jaas_file import DEFAULT_MECHANISM, JAAS_CONFIG, login_of_file
-from odradek.network.client._mechanisms import CLIENT_HANDLER, client_mechanism
 from odradek.network.client.connection import Secured
+from odradek.network.client.jaas_file import DEFAULT_MECHANISM, JAAS_CONFIG, login_of_file
+from odradek.network.client.mechanisms import CLIENT_HANDLER, client_mechanism
 from odradek.network.oauth.keys import KEYS as OAUTH_KEYS
 from odradek.network.sasl.jaas import JaasError, parse_single
 from odradek.network.sasl.kerberos import SERVICE_NAME

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from odradek.network.json_text import parse_json
+from odradek.network.inputs.json_text import parse_json
 
 MAX_BYTES = 64 << 10
 _PARTS = 3

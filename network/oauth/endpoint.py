@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote_plus
 
 from odradek.network.http_client import Answer, Timeouts, basic_credentials, post
-from odradek.network.json_text import parse_json
+from odradek.network.inputs.json_text import parse_json
 from odradek.network.oauth.access_token import NoTokenNow, TokenError
 from odradek.network.oauth.keys import shown
 from odradek.timer.clock import pause

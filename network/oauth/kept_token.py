@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.network.oauth.access_token import AccessToken, NoTokenNow, TokenError
-from odradek.timer._aside import renew_aside
+from odradek.timer.aside import renew_aside
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock

@@ -20,15 +20,15 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote, urlsplit
 
 from odradek.network.http_client import Timeouts
+from odradek.network.inputs.plugins import load_class
+from odradek.network.inputs.small_file import read_small
+from odradek.network.inputs.text_files import TextError, decode
 from odradek.network.oauth.access_token import MAX_BYTES, AccessToken, NoTokenNow, TokenError, read_token
 from odradek.network.oauth.endpoint import ClientCredentials, TokenEndpoint
 from odradek.network.oauth.kept_token import Fetch, KeptToken, read_rules
 from odradek.network.oauth.keys import HANDLER, HEADER_URLENCODE, SUBJECT_CLAIM, URL, is_readable, shown
-from odradek.network.plugins import load_class
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.oauthbearer import check_extensions
-from odradek.network.small_file import read_small
-from odradek.network.text_files import TextError, decode
 from odradek.network.tls.https import https_context
 
 if TYPE_CHECKING:

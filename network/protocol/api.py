@@ -11,10 +11,10 @@ from functools import cached_property
 from importlib import import_module
 from typing import Final
 
-from odradek.network.protocol._numbered import Numbered
 from odradek.network.protocol.error_codes import ErrorCodes, error_codes_of
 from odradek.network.protocol.fields import NEVER
 from odradek.network.protocol.message import Request, Response
+from odradek.network.protocol.numbered import Numbered
 
 
 class ApiKey(Numbered):

@@ -6,7 +6,7 @@ hand: Kafka's where they go on the wire and clients show or compare them.
 
 from __future__ import annotations
 
-from odradek.network.protocol._numbered import Numbered
+from odradek.network.protocol.numbered import Numbered
 
 
 class ErrorCode(Numbered):

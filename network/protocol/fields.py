@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, Protocol, TypeAlias, Typ
 from odradek.network.protocol.uuids import ZERO_UUID
 
 if TYPE_CHECKING:
-    from odradek.network.protocol._file_range import FileRange
+    from odradek.network.protocol.file_range import FileRange
 
 T = TypeVar("T")
 

@@ -11,10 +11,10 @@ import struct
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.network.protocol.api import API, ApiKey
+from odradek.network.protocol.codec.primitives import as_buffer, decode_unknown_tags, encode_tags, records_size
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.fields import NEVER, Buffer
 from odradek.network.protocol.message import Message, Response, gather
-from odradek.network.protocol.primitives import as_buffer, decode_unknown_tags, encode_tags, records_size
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Part

@@ -10,15 +10,15 @@ from __future__ import annotations
 import struct as _struct
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Self, TypeAlias, cast, dataclass_transform
 
-from odradek.network.protocol.decoding import Decoder, compile_decoder
-from odradek.network.protocol.diagnosis import explain
-from odradek.network.protocol.encoding import Encoder, compile_encoder
+from odradek.network.protocol.codec.decoding import Decoder, compile_decoder
+from odradek.network.protocol.codec.diagnosis import explain
+from odradek.network.protocol.codec.encoding import Encoder, compile_encoder
+from odradek.network.protocol.codec.primitives import BUFFERS, SEQUENCES, as_buffer
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.fields import NEVER, UNSET, Buffer, Field
-from odradek.network.protocol.primitives import BUFFERS, SEQUENCES, as_buffer
 
 if TYPE_CHECKING:
-    from odradek.network.protocol._file_range import FileRange
+    from odradek.network.protocol.file_range import FileRange
 
     Part: TypeAlias = bytes | memoryview | FileRange
 

@@ -9,8 +9,8 @@ import shlex
 from collections.abc import Callable, Mapping
 from urllib.parse import unquote, urlsplit
 
+from odradek.network.inputs.text_files import TextError, read_text
 from odradek.network.sasl.jaas import JaasError, LoginModule, parse_file
-from odradek.network.text_files import TextError, read_text
 
 _FILE = "java.security.auth.login.config"
 VARIABLES = (

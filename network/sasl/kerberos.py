@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from contextlib import contextmanager
 from typing import Any
 
-from odradek._platform import IS_WINDOWS, left_out
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import java_property
 from odradek.network.sasl.mechanism import SaslError
-from odradek.timer._aside import renew_aside
+from odradek.platform import IS_WINDOWS, left_out
+from odradek.timer.aside import renew_aside
 
 MODULE = "com.sun.security.auth.module.Krb5LoginModule"
 SERVICE_NAME = "sasl.kerberos.service.name"

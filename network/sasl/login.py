@@ -10,17 +10,17 @@ import socket
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from odradek.network._sockets import AuthenticationFailed, Secured
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from odradek.network.sasl.mechanism import ClientMechanism, SaslAuthenticationError, SaslError
+from odradek.network.socket_wrappers import AuthenticationFailed, Secured
 
 if TYPE_CHECKING:
-    from odradek.network._sockets import SocketWrapper
     from odradek.network.protocol.message import Request
+    from odradek.network.socket_wrappers import SocketWrapper
     from odradek.timer.clock import Clock
 
 MAX_ROUNDS = 10

@@ -10,7 +10,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from odradek.network.json_text import parse_json
+from odradek.network.inputs.json_text import parse_json
 from odradek.network.sasl.oauthbearer import InvalidTokenError, OAuthToken
 
 _VALIDATOR = "unsecuredValidator"

@@ -11,21 +11,21 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.network.server.acceptor import Acceptor, bind
-from odradek.network.server.connection_budget import ConnectionBudget
-from odradek.network.server.connection_quotas import ConnectionQuotas, QuotaWindow
-from odradek.network.server.handler_pool import Handler, HandlerPool
-from odradek.network.server.inline import NEVER, InlineRule
-from odradek.network.server.memory_pool import MemoryPool
-from odradek.network.server.processor import Processor
-from odradek.network.server.request_channel import RequestChannel
-from odradek.network.server.request_metrics import RequestLog, RequestMetrics, no_request_log
-from odradek.network.server.server_config import CONTROL_PLANE_QUEUE, ListenerConfig, SocketServerConfig
+from odradek.network.server.config import CONTROL_PLANE_QUEUE, ListenerConfig, SocketServerConfig
+from odradek.network.server.limits.connection_budget import ConnectionBudget
+from odradek.network.server.limits.connection_quotas import ConnectionQuotas, QuotaWindow
+from odradek.network.server.limits.memory_pool import MemoryPool
+from odradek.network.server.reactor.acceptor import Acceptor, bind
+from odradek.network.server.reactor.processor import Processor
+from odradek.network.server.requests.channel import RequestChannel
+from odradek.network.server.requests.handler_pool import Handler, HandlerPool
+from odradek.network.server.requests.inline import NEVER, InlineRule
+from odradek.network.server.requests.metrics import RequestLog, RequestMetrics, no_request_log
 
 if TYPE_CHECKING:
-    from odradek.log._disk import Block
     from odradek.network.sasl.mechanism import Credential
-    from odradek.network.server.request import Request
+    from odradek.network.server.requests.request import Request
+    from odradek.platform.disk import Block
     from odradek.timer.clock import Clock
     from odradek.timer.metrics import Metrics
 

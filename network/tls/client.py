@@ -8,7 +8,7 @@ import ssl
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from odradek.network._sockets import AuthenticationFailed, SocketWrapper
+from odradek.network.socket_wrappers import AuthenticationFailed, SocketWrapper
 from odradek.network.tls.settings import TlsSettings, is_current, read_settings
 
 logger = logging.getLogger("network.tls.client")

@@ -13,8 +13,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from odradek._platform import IS_WINDOWS
-from odradek._platform.files import temporary_directory
 from odradek.network.sasl.java_options import java_property
 from odradek.network.tls.certificates import alternative_names, distinguished_name, subject
 from odradek.network.tls.ciphers import CIPHERS_1_3, openssl_name
@@ -27,6 +25,8 @@ from odradek.network.tls.stores import (
     read_key_store,
     read_trust_store,
 )
+from odradek.platform import IS_WINDOWS
+from odradek.platform.files import temporary_directory
 
 _VERSIONS: Final = {
     "TLSv1": ssl.TLSVersion.TLSv1,

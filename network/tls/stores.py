@@ -11,8 +11,8 @@ import logging
 import re
 from dataclasses import dataclass, field
 
-from odradek.network.small_file import read_small
-from odradek.network.text_files import TextError, decode
+from odradek.network.inputs.small_file import read_small
+from odradek.network.inputs.text_files import TextError, decode
 from odradek.network.tls.jks import MAGIC, JksError, JksStore
 
 logger = logging.getLogger("network.tls.stores")

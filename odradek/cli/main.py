@@ -11,50 +11,50 @@ from collections.abc import Iterator
 
 import click
 
-from odradek._platform.streams import is_broken_pipe
-from odradek.cli._terminal.table import escaped
+from odradek.cli.terminal.table import escaped
 from odradek.network.version import VERSION
+from odradek.platform.streams import is_broken_pipe
 
 # heading in --help -> name -> (module, one line for --help); the module's `command` is the click command.
 _JOBS = {
     "Run a cluster": {
-        "dev": ("odradek.cli._services.dev", "Run a local cluster of real processes."),
-        "server": ("odradek.cli._services.server", "Run a broker, or several with --processes."),
-        "registry": ("odradek.cli._services.registry", "Run a schema registry."),
-        "zookeeper": ("odradek.cli._services.zookeeper", "Run a ZooKeeper server for development."),
+        "dev": ("odradek.cli.servers.dev", "Run a local cluster of real processes."),
+        "server": ("odradek.cli.servers.server", "Run a broker, or several with --processes."),
+        "registry": ("odradek.cli.servers.registry", "Run a schema registry."),
+        "zookeeper": ("odradek.cli.servers.zookeeper", "Run a ZooKeeper server for development."),
     },
     "Write and read records": {
-        "produce": ("odradek.cli._records.produce", "Send lines of standard input or of files to a topic."),
-        "consume": ("odradek.cli._records.consume", "Print the records of topics."),
-        "get-offsets": ("odradek.cli._admin.get_offsets", "Show the earliest or latest offsets, or those at a time."),
-        "delete-records": ("odradek.cli._admin.delete_records", "Delete records before an offset."),
-        "schemas": ("odradek.cli._schemas.command", "List, register, check, delete and copy schemas."),
+        "produce": ("odradek.cli.records.produce", "Send lines of standard input or of files to a topic."),
+        "consume": ("odradek.cli.records.consume", "Print the records of topics."),
+        "get-offsets": ("odradek.cli.records.get_offsets", "Show the earliest or latest offsets, or those at a time."),
+        "delete-records": ("odradek.cli.records.delete_records", "Delete records before an offset."),
+        "schemas": ("odradek.cli.schemas.command", "List, register, check, delete and copy schemas."),
         "spark": ("odradek.cli.spark", "Run the Spark jobs, or package them."),
     },
     "Manage topics and clients": {
-        "topics": ("odradek.cli._admin.topics", "Create, list, describe, alter and delete topics."),
-        "groups": ("odradek.cli._groups.groups", "Inspect consumer groups and change their offsets."),
-        "configs": ("odradek.cli._admin.configs", "Show and change broker, topic and group configs and quotas."),
-        "transactions": ("odradek.cli._admin.transactions", "Inspect transactions and abort hanging ones."),
-        "users": ("odradek.cli._admin.users", "List, set and delete SCRAM users."),
-        "acls": ("odradek.cli._admin.acls", "List, add and remove access control lists."),
+        "topics": ("odradek.cli.admin.topics", "Create, list, describe, alter and delete topics."),
+        "groups": ("odradek.cli.admin.groups", "Inspect consumer groups and change their offsets."),
+        "configs": ("odradek.cli.admin.configs", "Show and change broker, topic and group configs and quotas."),
+        "transactions": ("odradek.cli.admin.transactions", "Inspect transactions and abort hanging ones."),
+        "users": ("odradek.cli.admin.users", "List, set and delete SCRAM users."),
+        "acls": ("odradek.cli.admin.acls", "List, add and remove access control lists."),
     },
     "Operate a cluster": {
-        "cluster": ("odradek.cli._admin.cluster", "Describe the cluster and check its health."),
-        "brokers": ("odradek.cli._replicas.brokers", "List, rebalance and decommission brokers."),
-        "reassign": ("odradek.cli._replicas.reassign", "Move replicas between brokers."),
-        "elect-leaders": ("odradek.cli._replicas.elect_leaders", "Elect preferred (or unclean) leaders."),
-        "features": ("odradek.cli._admin.features", "Show and enable the features of Kafka 4."),
-        "api-versions": ("odradek.cli._admin.api_versions", "Show the APIs and versions that the brokers support."),
-        "bench": ("odradek.cli._records.bench", "Measure produce and consume throughput and latency."),
+        "cluster": ("odradek.cli.cluster.command", "Describe the cluster and check its health."),
+        "brokers": ("odradek.cli.replicas.brokers", "List, rebalance and decommission brokers."),
+        "reassign": ("odradek.cli.replicas.reassign", "Move replicas between brokers."),
+        "elect-leaders": ("odradek.cli.replicas.elect_leaders", "Elect preferred (or unclean) leaders."),
+        "features": ("odradek.cli.cluster.features", "Show and enable the features of Kafka 4."),
+        "api-versions": ("odradek.cli.cluster.api_versions", "Show the APIs and versions that the brokers support."),
+        "bench": ("odradek.cli.records.bench", "Measure produce and consume throughput and latency."),
     },
     "Inspect and repair storage": {
-        "log-dirs": ("odradek.cli._replicas.log_dirs", "Show log directories, their replicas and their disks."),
-        "log": ("odradek.cli._logs.log", "Dump and verify log files, and deal with damage."),
-        "remote": ("odradek.cli._remote.command", "Verify and repair the store of tiered topics, and restore from it."),
+        "log-dirs": ("odradek.cli.replicas.log_dirs", "Show log directories, their replicas and their disks."),
+        "log": ("odradek.cli.log.command", "Dump and verify log files, and deal with damage."),
+        "remote": ("odradek.cli.remote.command", "Verify and repair the store of tiered topics, and restore from it."),
     },
     "Set up the command line": {
-        "profile": ("odradek.cli._connection.profile", "Manage named connection profiles."),
+        "profile": ("odradek.cli.profile", "Manage named connection profiles."),
         "completion": ("odradek.cli.completion", "Print the completion script of a shell."),
     },
 }
@@ -160,7 +160,7 @@ def _show(error: click.ClickException) -> None:
 
 
 def _suggestion(typed: str, context: click.Context) -> str:
-    from odradek.cli._terminal.suggestions import similar_command
+    from odradek.cli.terminal.suggestions import similar_command
 
     group = context.command
     name = similar_command(typed, group.list_commands(context)) if isinstance(group, click.Group) else None

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 
 import click
 
-from odradek.cli._connection.client_keys import OPTIONS, TIMES
+from odradek.cli.connection.client_keys import OPTIONS, TIMES
 from odradek.cli.main import COMMANDS, odradek
 
 _HEAD = """\

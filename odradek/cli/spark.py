@@ -7,12 +7,12 @@ from pathlib import Path
 
 import click
 
-from odradek.cli._connection.profiles import find
-from odradek.cli._schemas.dev_registry import dev_registry
+from odradek.cli.connection.profiles import find
+from odradek.cli.schemas.dev_registry import dev_registry
 from odradek.client.errors import CommandError
 from odradek.spark_jobs.jobs import DEV_REGISTRY, RUNNING_CLUSTER
-from odradek.spark_jobs.jobs._group import LAUNCHER
-from odradek.spark_jobs.jobs._group import JobGroup as JobGroup
+from odradek.spark_jobs.jobs.command import LAUNCHER
+from odradek.spark_jobs.jobs.command import JobGroup as JobGroup
 from odradek.timer.plurals import counted
 
 
@@ -34,7 +34,7 @@ def _running_cluster() -> tuple[str, Path | None]:
 @click.argument("target", default="odradek-spark.zip", type=click.Path(dir_okay=False, path_type=Path))
 def package(target: Path) -> None:
     """Build the zip for spark-submit --py-files."""
-    from odradek.spark_jobs.package import build_zip
+    from odradek.spark_jobs.workers.package import build_zip
 
     try:
         count = build_zip(target)
@@ -62,7 +62,7 @@ def _launcher(target: Path) -> None:
 @click.argument("target", default="odradek-python", type=click.Path(dir_okay=False, path_type=Path))
 def python(target: Path) -> None:
     """Write a script for PYSPARK_PYTHON that imports PySpark from this environment instead of Spark's zip file."""
-    from odradek.spark_jobs.package import write_script
+    from odradek.spark_jobs.workers.package import write_script
 
     try:
         write_script(target, sys.executable)

@@ -6,8 +6,8 @@ import contextlib
 from collections.abc import Iterator
 from typing import NamedTuple, cast
 
-from odradek.client._fetcher import BY_NAME_VERSION, FetchSettings
 from odradek.client.errors import CommandError
+from odradek.client.fetcher import BY_NAME_VERSION, FetchSettings
 from odradek.log.errors import LogError
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.container.layout import Layout
-from odradek.network.text_files import TextError, read_text
+from odradek.network.inputs.text_files import TextError, read_text
 
 
 class RefusedError(Exception):

@@ -7,16 +7,16 @@ from contextlib import suppress
 from functools import partial
 
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.security import scram_changes
-from odradek.client.users import new_password
+from odradek.broker.security.sasl import scram_changes
+from odradek.client.admin.users import new_password
+from odradek.container.configuration.topics import VARIABLE
 from odradek.container.plan import Plan, Topic
-from odradek.container.topics import VARIABLE
-from odradek.controller.zk import paths
-from odradek.controller.zk._machines import machine_by_broker, read_machines
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.configs import ConfigEdit
-from odradek.controller.zk.payloads import encode_cluster_id
 from odradek.controller.zk.session import SessionExpiredError
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.configs import ConfigEdit
+from odradek.controller.zk.znodes.machines import machine_by_broker, read_machines
+from odradek.controller.zk.znodes.payloads import encode_cluster_id
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.sasl.scram_credential import MECHANISMS
 

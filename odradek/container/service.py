@@ -8,19 +8,20 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from odradek._processes.count import parse_count, supervised_config
 from odradek.broker.assembly.features import finalize_initial_features
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.logging.formats import JsonFormatter, TextFormatter
-from odradek.broker.server import BrokerServer
-from odradek.broker.server_process import run_server
-from odradek.container import health, volumes
-from odradek.container._local_broker import announce
+from odradek.broker.monitoring.logging.formats import JsonFormatter, TextFormatter
+from odradek.broker.server.broker_server import BrokerServer
+from odradek.broker.server.process import run_server
+from odradek.container import health
+from odradek.container.configuration import volumes
+from odradek.container.local_broker import announce
 from odradek.container.plan import Plan, RefusedError
 from odradek.container.provisioning import TopicCreator, most_replicas, prepare_zookeeper, say
 from odradek.container.zookeeper import EmbeddedZooKeeper
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.controller.zk.kazoo.session import KazooSession
+from odradek.processes.count import parse_count, supervised_config
 from odradek.timer.worker import Worker
 
 _STARTING_MS = 100
@@ -55,7 +56,7 @@ class Service:
                 self._zookeeper.stop()
 
     def _supervise(self, config: KafkaConfig, count: int) -> int:
-        from odradek._processes.start import Launch, run_machine  # only a container with several processes loads it
+        from odradek.processes.start import Launch, run_machine  # only a container with several processes loads it
 
         def prepare(zk: ZkClient) -> None:
             finalize_initial_features(config, zk)  # only while there is no cluster id, which the next line may write
@@ -65,7 +66,7 @@ class Service:
             reserved = max(config.broker_id, config.get_int("reserved.broker.max.id"))
             ids = {"broker.id.generation.enable": "true", "reserved.broker.max.id": str(reserved)}
             config = KafkaConfig(config.unresolved | ids)
-        layout, program = self._plan.layout, (sys.executable, "-P", "-m", "odradek.container._process")
+        layout, program = self._plan.layout, (sys.executable, "-P", "-m", "odradek.container.process")
         for_program = (layout, self._plan.topics, self._plan.is_kraft, self._open_volumes(config))
         return run_machine(
             Launch(config, layout.effective, count, None, program, for_program, self._zookeeper, prepare)

@@ -10,9 +10,9 @@ import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
-from odradek._platform import deny_others
-from odradek.broker.stop_signals import STOP_SIGNALS
+from odradek.broker.server.stop_signals import STOP_SIGNALS
 from odradek.container.layout import Layout
+from odradek.platform import deny_others
 
 _REFUSED = 2
 _NOT_FOUND = 127
@@ -32,8 +32,8 @@ def _serve() -> int:
     deny_others()
     gc.disable()  # imports create no garbage
     from odradek.container import health
+    from odradek.container.configuration.planning import make_plan, write_files
     from odradek.container.plan import RefusedError
-    from odradek.container.planning import make_plan, write_files
     from odradek.timer.clock import SystemClock
 
     try:
@@ -58,8 +58,8 @@ def _serve() -> int:
 def _become(command: Sequence[str]) -> NoReturn:
     """The command finds the generated configuration. If that is refused, it runs without one: it may be a shell that
     repairs the volume."""
+    from odradek.container.configuration.planning import make_plan, write_files
     from odradek.container.plan import RefusedError
-    from odradek.container.planning import make_plan, write_files
 
     layout = Layout.of(os.environ)
     with contextlib.suppress(OSError):

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
-from odradek.cli._kafka_tools import table
+from odradek.container import kafka_tool_flags
 
 _CONNECT_TIMEOUT_S = 5.0
 
@@ -28,7 +28,7 @@ def _client_parser(name: str, usage: str) -> _Parser:
 
 
 def _odradek(found: argparse.Namespace, *words: str) -> int:
-    from odradek.cli._connection.local_broker import reachable
+    from odradek.cli.connection.local_broker import reachable
     from odradek.cli.main import main
 
     servers = reachable(found.bootstrap_server)
@@ -39,7 +39,7 @@ def _odradek(found: argparse.Namespace, *words: str) -> int:
 
 
 def _translated(name: str, arguments: Sequence[str]) -> int:
-    from odradek.cli._kafka_tools.run import run  # the health check does not load the commands
+    from odradek.container.kafka_tools import run  # the health check does not load the commands
 
     return run(name, arguments)
 
@@ -73,7 +73,7 @@ def _netcat(arguments: Sequence[str]) -> int:
 TOOLS: dict[str, Callable[[Sequence[str]], int]] = {
     "kafka-broker-api-versions": _api_versions,
     "kafka-cluster": _cluster,
-    **{name: partial(_translated, name) for name in table.TOOLS},
+    **{name: partial(_translated, name) for name in kafka_tool_flags.TOOLS},
     "nc": _netcat,
 }
 

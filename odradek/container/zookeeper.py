@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from odradek.container.plan import RefusedError
-from odradek.dev._socket_zookeeper import SocketZooKeeper
+from odradek.dev.zookeeper.embedded import SocketZooKeeper
 
 
 class EmbeddedZooKeeper(SocketZooKeeper):

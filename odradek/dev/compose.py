@@ -13,15 +13,15 @@ from pathlib import Path
 
 import click
 
-from odradek._platform import deny_others
 from odradek.client.errors import CommandError
-from odradek.dev.client_access import ClientFiles
+from odradek.dev.cluster.users import make_missing
 from odradek.dev.private_files import write_private
-from odradek.dev.security import BROKER, DevSecurity, prepare
-from odradek.dev.users import make_missing
+from odradek.dev.security.client_access import ClientFiles
+from odradek.dev.security.settings import BROKER, DevSecurity, prepare
 from odradek.log.files.properties_text import format_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
+from odradek.platform import deny_others
 from odradek.timer.clock import SystemClock
 
 _PROTOCOL = "SASL_SSL"
@@ -44,7 +44,7 @@ def main() -> None:
 def files(root: Path, host_bootstrap: str, host_directory: str) -> None:
     """Make what is missing."""
     security = _prepare(root)
-    from odradek.dev.authority import Authority  # `_prepare` reports a missing `security` extra
+    from odradek.dev.security.authority import Authority  # `_prepare` reports a missing `security` extra
 
     for number in range(_BROKERS):
         settings = security.broker_settings(number, _LISTENERS)

@@ -10,9 +10,9 @@ from typing import Any
 import click
 
 from odradek.client.errors import CommandError, MissingPrerequisiteError
-from odradek.dev.cluster import REPLICATION_FACTOR, DevCluster
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import EmbeddedZooKeeper
+from odradek.dev.children.child import free_ports
+from odradek.dev.cluster.brokers import REPLICATION_FACTOR, DevCluster
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from odradek.timer.clock import SystemClock
 
 TOPIC = "odradek-demo"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from odradek._platform.files import os
+from odradek.platform.files import os
 
 _MODE = 0o600
 

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING
 
 from odradek.client.errors import CommandError
 from odradek.controller.feature_levels import TIERED_STORAGE
-from odradek.dev._faults.rules import RuleFile
-from odradek.dev._registry import DevRegistry, RegistryPlan, RegistrySockets
-from odradek.dev.cluster import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
-from odradek.dev.data_directory import prepare_directory
+from odradek.dev.children.child import free_ports
+from odradek.dev.children.restarts import Restarts
+from odradek.dev.cluster.brokers import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
+from odradek.dev.cluster.data_directory import prepare_directory
+from odradek.dev.cluster.registry import DevRegistry, RegistryPlan, RegistrySockets
+from odradek.dev.cluster.topics import InitialTopic, ensure_topic
+from odradek.dev.faults.rules import RuleFile
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
-from odradek.dev.restarts import Restarts
-from odradek.dev.topics import InitialTopic, ensure_topic
-from odradek.dev.zookeeper import DevZooKeeper, EmbeddedZooKeeper, ZooKeeperServer
-from odradek.dev.zookeeper_login import ZooKeeperLogin
+from odradek.dev.security.zookeeper_login import ZooKeeperLogin
+from odradek.dev.zookeeper.apache import DevZooKeeper, EmbeddedZooKeeper, ZooKeeperServer
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
@@ -28,8 +28,8 @@ from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 
 if TYPE_CHECKING:
-    from odradek.dev._containers import ContainerListeners
-    from odradek.dev.security import DevSecurity
+    from odradek.dev.cluster.container_listener import ContainerListeners
+    from odradek.dev.security.settings import DevSecurity
 
 EMBEDDED = "embedded"
 JAVA = "java"
@@ -167,7 +167,7 @@ class Supervisor:
 
         self._wait(serves, goes_on, deadline_ms, _AGREEMENT_MS)
         if self._security is not None and self._security.has_users and goes_on():
-            from odradek.dev.users import make_users
+            from odradek.dev.cluster.users import make_users
 
             self._wait(make_users(self.cluster, self._security, self._clock), goes_on, deadline_ms)
         if is_tiered:
@@ -194,7 +194,7 @@ class Supervisor:
         plan = self._plan
         if plan.security == PLAINTEXT:
             return None
-        from odradek.dev.security import prepare
+        from odradek.dev.security.settings import prepare
 
         hosts = [plan.containers.host] if plan.containers else []
         return prepare(plan.security, plan.directory, len(plan.ports), self._bootstrap, self._clock, hosts)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TypeVar
 
-from odradek.schemas.registry import Schema
+from odradek.schemas.registry.client import Schema
 
 T = TypeVar("T")
 # Writers' schemas that a decoder remembers.

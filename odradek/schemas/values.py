@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple, Protocol
 
-from odradek.schemas._identity import Headers, framed, split
-from odradek.schemas.avro_codec import AvroCodec
+from odradek.schemas.avro.codec import AvroCodec
 from odradek.schemas.cache import remembered
 from odradek.schemas.errors import (
     MissingPackageError,
@@ -16,9 +15,10 @@ from odradek.schemas.errors import (
     UnsupportedSchemaError,
 )
 from odradek.schemas.framing import MAX_SCHEMA_ID, frame_head, is_framed
-from odradek.schemas.json_codec import JsonCodec
-from odradek.schemas.protobuf_codec import ProtobufCodec
-from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
+from odradek.schemas.identity import Headers, framed, split
+from odradek.schemas.json_schema.codec import JsonCodec
+from odradek.schemas.protobuf.codec import ProtobufCodec
+from odradek.schemas.registry.client import AVRO, PROTOBUF, Registry, Schema
 
 __all__ = [
     "Decoded", "MissingPackageError", "RecordError", "RegistryError", "SchemaError", "UnsupportedSchemaError",

@@ -20,10 +20,10 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from odradek.cluster import Cluster
 from odradek.errors import ClusterError
-from odradek.testing._env_file import read_env_file
-from odradek.testing._environment import broker_settings, normalized, with_host_paths
-from odradek.testing._handle import BrokerHandle, NeedsDockerError, WaitStrategy, check_strategy, wait_until_ready
-from odradek.testing._listeners import PLAINTEXT, ListenerPlan, plan_listeners
+from odradek.testing.env_file import read_env_file
+from odradek.testing.environment import broker_settings, normalized, with_host_paths
+from odradek.testing.handle import BrokerHandle, NeedsDockerError, WaitStrategy, check_strategy, wait_until_ready
+from odradek.testing.listeners import PLAINTEXT, ListenerPlan, plan_listeners
 
 __all__ = ["KafkaContainer", "RedpandaContainer", "kafka_config"]
 
@@ -397,7 +397,7 @@ class RedpandaContainer(KafkaContainer):
     def _make_cluster(self, settings: dict[str, str], port: int) -> _ContainerCluster:
         cluster = super()._make_cluster(settings, port)
         if host := self.ports.get(str(self.schema_registry_port)):
-            from odradek.dev.processes import is_listening
+            from odradek.dev.children.child import is_listening
 
             if is_listening("127.0.0.1", host):
                 raise ClusterError(f"port {host} for the schema registry is in use")

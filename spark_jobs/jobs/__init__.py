@@ -1,7 +1,7 @@
 """Jobs, each a module with a ``main``: for ``odradek spark JOB`` and for spark-submit."""
 
-from odradek.spark_jobs._driver import RUNNING_CLUSTER as RUNNING_CLUSTER
-from odradek.spark_jobs._driver import require_spark as require_spark
+from odradek.spark_jobs.driver import RUNNING_CLUSTER as RUNNING_CLUSTER
+from odradek.spark_jobs.driver import require_spark as require_spark
 
 JOBS = {
     "archive": "Archive topics to Parquet or Delta Lake, exactly once.",

@@ -3,7 +3,7 @@
 A micro-batch is written to a staging folder, then a manifest that lists its files is put down in one rename, then the
 files move to their places. The manifest is the commit: a batch that has one is never written again, and moves that a
 crash left undone are done at the next start.
-`odradek.spark_jobs.backup` has what is kept beside the records.
+`odradek.spark_jobs.jobs.backup` has what is kept beside the records.
 """
 
 from __future__ import annotations
@@ -17,20 +17,20 @@ from typing import Any
 
 import click
 
-from odradek.schemas._admin import RegistryAdmin
-from odradek.spark_jobs._driver.batches import reported_errors, run_batches, with_defaults
-from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
-from odradek.spark_jobs._settings.options import ReadOptions
-from odradek.spark_jobs.backup.keeper import Keeper, complete_schemas, keep_schemas
-from odradek.spark_jobs.backup.progress import CHECKPOINT as CHECKPOINT
-from odradek.spark_jobs.backup.progress import STATE as STATE
-from odradek.spark_jobs.backup.progress import note_position, resume
-from odradek.spark_jobs.jobs._registry_options import context_option, registry_options
-from odradek.spark_jobs.jobs.archive_origins import correct_path, file_name, misplaced_topics
+from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.spark_jobs.driver.batches import reported_errors, run_batches, with_defaults
+from odradek.spark_jobs.driver.checkpoint import Checkpoint
+from odradek.spark_jobs.driver.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
+from odradek.spark_jobs.jobs.backup.archive_origins import correct_path, file_name, misplaced_topics
+from odradek.spark_jobs.jobs.backup.keeper import Keeper, complete_schemas, keep_schemas
+from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT as CHECKPOINT
+from odradek.spark_jobs.jobs.backup.progress import STATE as STATE
+from odradek.spark_jobs.jobs.backup.progress import note_position, resume
+from odradek.spark_jobs.jobs.registry_options import context_option, registry_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
-from odradek.spark_jobs.tables.delta import COLUMNS, LOG, DeltaArchive
-from odradek.spark_jobs.tables.jars import with_jars
+from odradek.spark_jobs.options.read import ReadOptions
+from odradek.spark_jobs.tables.formats.delta import COLUMNS, LOG, DeltaArchive
+from odradek.spark_jobs.tables.jars.selection import with_jars
 
 STAGING = f"{STATE}/staging"
 MANIFESTS = f"{STATE}/manifests"

@@ -17,9 +17,11 @@ import click
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
-from odradek.spark_jobs._driver.batches import await_open_transactions, reported_errors
-from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.session import (
+from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.connector.offsets.position import Position
+from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors
+from odradek.spark_jobs.driver.checkpoint import Checkpoint
+from odradek.spark_jobs.driver.session import (
     SPLITTING,
     Files,
     Launch,
@@ -31,16 +33,14 @@ from odradek.spark_jobs._driver.session import (
     topic_options,
     unsplit,
 )
-from odradek.spark_jobs._offsets.position import Position
-from odradek.spark_jobs._settings.connection import BOOTSTRAP, lookup_options, open_cluster
-from odradek.spark_jobs._settings.options import EARLIEST, Partition, ReadOptions
-from odradek.spark_jobs.cluster import ClusterMetadata
+from odradek.spark_jobs.jobs.mirroring.groups import bring_group, groups_of
+from odradek.spark_jobs.jobs.mirroring.table import CHECKPOINT, Table
+from odradek.spark_jobs.jobs.mirroring.tails import record_ends, tail_expression
+from odradek.spark_jobs.jobs.mirroring.topics import BROKERS_DEFAULT, bring_topics
+from odradek.spark_jobs.jobs.mirroring.translation import Stretch
 from odradek.spark_jobs.jobs.sizing import open_for_topics
-from odradek.spark_jobs.mirror.groups import bring_group, groups_of
-from odradek.spark_jobs.mirror.table import CHECKPOINT, Table
-from odradek.spark_jobs.mirror.tails import record_ends, tail_expression
-from odradek.spark_jobs.mirror.topics import BROKERS_DEFAULT, bring_topics
-from odradek.spark_jobs.mirror.translation import Stretch
+from odradek.spark_jobs.options.connection import BOOTSTRAP, lookup_options, open_cluster
+from odradek.spark_jobs.options.read import EARLIEST, Partition, ReadOptions
 from odradek.timer import plurals
 
 # How often a mirror that goes on for ever looks after groups and configs while nothing is to copy.
@@ -91,7 +91,7 @@ class Mirror:
 
     def _recover(self, source: ReadOptions) -> None:
         """After a crash, or without the right checkpoint: find what is copied, and continue after it."""
-        from odradek.spark_jobs.mirror.read_back import enter_copies
+        from odradek.spark_jobs.jobs.mirroring.read_back import enter_copies
 
         target = ReadOptions.parse({**lookup_options(self._target), "subscribePattern": ".*"}, streaming=False)
         if found := enter_copies(self.table, source, target, self._prefix):

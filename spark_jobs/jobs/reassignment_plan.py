@@ -8,21 +8,21 @@ from collections.abc import Mapping
 
 import click
 
-from odradek.client._fitted_plan import fitted_plan
-from odradek.client._machines import brokers_for_plan
-from odradek.client._placements import visible_placements
-from odradek.client._space import read_space
-from odradek.client.cluster_balance import Broker, Placement, Plan, PlanError
+from odradek.client.placement.balance import Broker, Placement, Plan, PlanError
+from odradek.client.placement.fitted_plan import fitted_plan
+from odradek.client.placement.machines import brokers_for_plan
+from odradek.client.placement.replicas import visible_placements
+from odradek.client.placement.space import read_space
 from odradek.log.topic_partition import TopicPartition
-from odradek.network._input_limits import load_json
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.inputs.limits import load_json
+from odradek.network.inputs.text_files import read_text
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
-from odradek.network.text_files import read_text
-from odradek.spark_jobs._driver.session import Launch, cluster_options, say, spark_options
-from odradek.spark_jobs._settings.connection import open_cluster
-from odradek.spark_jobs.jobs._html import bars, heading, page, paragraph, table
-from odradek.spark_jobs.jobs.output_file import OutputFile
+from odradek.spark_jobs.driver.session import Launch, cluster_options, say, spark_options
+from odradek.spark_jobs.jobs.reports.output_file import OutputFile
+from odradek.spark_jobs.jobs.reports.page import bars, heading, page, paragraph, table
+from odradek.spark_jobs.options.connection import open_cluster
 from odradek.timer.plurals import counted
 
 Sizes = dict[tuple[str, int], int]

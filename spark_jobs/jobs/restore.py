@@ -15,22 +15,22 @@ from typing import Any
 import click
 
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.schemas._admin import RegistryAdmin
-from odradek.spark_jobs._driver.batches import reported_errors
-from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.session import Launch, kafka_options, say, spark_options
-from odradek.spark_jobs._settings.connection import connection_options, open_cluster
-from odradek.spark_jobs._settings.options import Partition, ReadOptions
-from odradek.spark_jobs.backup import target as steps
-from odradek.spark_jobs.backup.catalog import Catalog, read_catalog
-from odradek.spark_jobs.backup.schemas import Schemas
-from odradek.spark_jobs.backup.settings import Extent
-from odradek.spark_jobs.cluster import ClusterMetadata
-from odradek.spark_jobs.jobs._registry_options import registry_options
-from odradek.spark_jobs.jobs._restored_topics import TargetTopics
+from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.driver.batches import reported_errors
+from odradek.spark_jobs.driver.checkpoint import Checkpoint
+from odradek.spark_jobs.driver.session import Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.archive import CHECKPOINT, STATE, format_option, open_archive, with_settings
-from odradek.spark_jobs.jobs.archive_origins import MIXED
+from odradek.spark_jobs.jobs.backup import target as steps
+from odradek.spark_jobs.jobs.backup.archive_origins import MIXED
+from odradek.spark_jobs.jobs.backup.catalog import Catalog, read_catalog
+from odradek.spark_jobs.jobs.backup.restored_topics import TargetTopics
+from odradek.spark_jobs.jobs.backup.schemas import Schemas
+from odradek.spark_jobs.jobs.backup.settings import Extent
+from odradek.spark_jobs.jobs.registry_options import registry_options
 from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
+from odradek.spark_jobs.options.connection import connection_options, open_cluster
+from odradek.spark_jobs.options.read import Partition, ReadOptions
 
 # Where the number and the checksum of a group of records stand: by target topic, and partition where it is kept.
 Place = tuple[str, int]

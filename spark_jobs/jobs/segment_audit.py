@@ -16,11 +16,11 @@ from typing import Any
 import click
 
 from odradek.log.tools.verify import Finding, Severity, Verifier
-from odradek.spark_jobs._driver.session import Launch, say, spark_options
-from odradek.spark_jobs._reading.segment_files import SegmentsError, local_directory, partition_directories
-from odradek.spark_jobs.jobs._html import heading, page, paragraph, table
-from odradek.spark_jobs.jobs.output_file import OutputFile
-from odradek.spark_jobs.jobs.replicas import compare_replicas
+from odradek.spark_jobs.connector.reading.segment_files import SegmentsError, local_directory, partition_directories
+from odradek.spark_jobs.driver.session import Launch, say, spark_options
+from odradek.spark_jobs.jobs.reports.output_file import OutputFile
+from odradek.spark_jobs.jobs.reports.page import heading, page, paragraph, table
+from odradek.spark_jobs.jobs.reports.replicas import compare_replicas
 from odradek.spark_jobs.jobs.sizing import local_bytes, open_fitted
 from odradek.timer.plurals import counted
 

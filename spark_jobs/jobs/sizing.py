@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import Any
 
 from odradek.network.protocol.errors import ApiError
-from odradek.spark_jobs._driver.session import Launch, is_connect, say
-from odradek.spark_jobs._settings.connection import open_cluster
-from odradek.spark_jobs._settings.options import Partition, ReadOptions
+from odradek.spark_jobs.driver.session import Launch, is_connect, say
 from odradek.spark_jobs.jobs.reassignment_plan import replica_sizes
+from odradek.spark_jobs.options.connection import open_cluster
+from odradek.spark_jobs.options.read import Partition, ReadOptions
 
 SETTING = "spark.sql.shuffle.partitions"
 # Bytes that one task of a shuffle is meant to have.

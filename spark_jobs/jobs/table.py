@@ -13,31 +13,31 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from odradek.network.text_files import read_text
-from odradek.spark_jobs._driver.batches import reported_errors, with_defaults
-from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
-from odradek.spark_jobs._settings.connection import connection_options
-from odradek.spark_jobs._settings.options import ALL_COLUMNS, ReadOptions
-from odradek.spark_jobs._settings.write_options import WriteOptions
-from odradek.spark_jobs.jobs._key_options import KeyOptions, key_options
-from odradek.spark_jobs.jobs._registry_options import (
+from odradek.network.inputs.text_files import read_text
+from odradek.spark_jobs.driver.batches import reported_errors, with_defaults
+from odradek.spark_jobs.driver.checkpoint import Checkpoint
+from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
+from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
+from odradek.spark_jobs.jobs.key_options import KeyOptions, key_options
+from odradek.spark_jobs.jobs.registry_options import (
     REGISTRY_VARIABLE,
     context_option,
     dev_registry,
     login_of,
     login_options,
 )
-from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
 from odradek.spark_jobs.jobs.sizing import fit_batches, open_for_topics
 from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
-from odradek.spark_jobs.tables._collisions import reported_collisions
-from odradek.spark_jobs.tables.jars import DELTA, ICEBERG, with_jars
+from odradek.spark_jobs.options.connection import connection_options
+from odradek.spark_jobs.options.read import ALL_COLUMNS, ReadOptions
+from odradek.spark_jobs.options.write import WriteOptions
+from odradek.spark_jobs.tables.jars.selection import DELTA, ICEBERG, with_jars
+from odradek.spark_jobs.tables.writing.collisions import reported_collisions
 
 if TYPE_CHECKING:
-    from odradek.spark_jobs.tables._settings import Settings
-    from odradek.spark_jobs.tables.decoding import Values
-    from odradek.spark_jobs.tables.formats import Table
+    from odradek.spark_jobs.tables.columns.decoding import Values
+    from odradek.spark_jobs.tables.formats.table import Table
+    from odradek.spark_jobs.tables.writing.settings import Settings
 
 _SIGNS = {DELTA: "_delta_log", ICEBERG: "metadata/version-hint.text"}
 
@@ -49,7 +49,7 @@ def checkpoint_name(kind: str) -> str:
 
 def open_table(kind: str, path: str, identifier: str | None, spark: Any) -> Table:
     """The table, which need not exist yet. Raises click.ClickException if the session lacks the format."""
-    from odradek.spark_jobs.tables.formats import DeltaTable, IcebergTable
+    from odradek.spark_jobs.tables.formats.table import DeltaTable, IcebergTable
 
     return DeltaTable(spark, path) if kind == DELTA else IcebergTable(spark, path, identifier)
 
@@ -78,10 +78,10 @@ def run(
     sibling_columns: bool = False,
 ) -> dict[str, Any]:
     """Write new records to the table until caught up, or forever with ``every``. Raises click.ClickException."""
-    from odradek.spark_jobs.tables._batches import interval_ms, own_session, write_batches
-    from odradek.spark_jobs.tables._contract import bind
-    from odradek.spark_jobs.tables._widening import Consent
-    from odradek.spark_jobs.tables.writer import BatchWriter
+    from odradek.spark_jobs.tables.columns.widening import Consent
+    from odradek.spark_jobs.tables.writing.contract import bind
+    from odradek.spark_jobs.tables.writing.run import interval_ms, own_session, write_batches
+    from odradek.spark_jobs.tables.writing.writer import BatchWriter
 
     every_ms = interval_ms(spark, every) if every else None
     settings = _settings(kind, partition_by, properties or {}, retention)
@@ -124,7 +124,7 @@ def _check_options(source_options: Mapping[str, str], dead_letter_topic: str | N
 
 def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str, settings: Settings) -> None:
     """Create the table, or check that the existing one has this mode and these settings."""
-    from odradek.spark_jobs.tables._progress import Note
+    from odradek.spark_jobs.tables.progress import Note
 
     files = checkpoint.files
     if files.exists(STATE):
@@ -155,7 +155,7 @@ def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str, setting
 
 
 def _settings(kind: str, partition_by: Sequence[str], properties: Mapping[str, str], retention: str | None) -> Settings:
-    from odradek.spark_jobs.tables._settings import Settings
+    from odradek.spark_jobs.tables.writing.settings import Settings
 
     return Settings.parse(kind, partition_by, properties, retention)
 
@@ -194,10 +194,10 @@ def _values(
     if registry is None and any([message, *client.values()]):
         raise click.UsageError("--message and the --registry-* options need --schema-registry")
     try:
-        from odradek.schemas.registry import RegistryError
-        from odradek.spark_jobs.schemas._outages import open_for_query
+        from odradek.schemas.registry.client import RegistryError
         from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
-        from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues
+        from odradek.spark_jobs.schemas.outages import open_for_query
+        from odradek.spark_jobs.tables.columns.decoding import JsonValues, RawValues, RegistryValues
     except ImportError as error:
         raise click.ClickException(
             f"{error}; install the `spark` and `schemas` extras: pip install '.[spark,schemas]' in a clone of Odradek"

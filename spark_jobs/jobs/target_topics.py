@@ -6,12 +6,12 @@ from collections.abc import Mapping
 
 import click
 
-from odradek.client._topics import BROKER_DEFAULT as BROKER_DEFAULT
-from odradek.client._topics import create_topic
+from odradek.client.admin.topics import BROKER_DEFAULT as BROKER_DEFAULT
+from odradek.client.admin.topics import create_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
-from odradek.spark_jobs._driver.session import say
-from odradek.spark_jobs._settings.connection import open_cluster
+from odradek.spark_jobs.driver.session import say
+from odradek.spark_jobs.options.connection import open_cluster
 from odradek.timer.plurals import counted
 
 _TIMEOUT_MS = 60_000

@@ -7,12 +7,12 @@ from typing import Any
 
 import click
 
-from odradek.spark_jobs._driver.session import SPLITTING, Launch, kafka_options, spark_options, topic_options, unsplit
-from odradek.spark_jobs.jobs import summary
-from odradek.spark_jobs.jobs._html import bars, heading, page, paragraph, table
-from odradek.spark_jobs.jobs.output_file import OutputFile
+from odradek.spark_jobs.driver.session import SPLITTING, Launch, kafka_options, spark_options, topic_options, unsplit
+from odradek.spark_jobs.jobs.reports import topic_summary
+from odradek.spark_jobs.jobs.reports.output_file import OutputFile
+from odradek.spark_jobs.jobs.reports.page import bars, heading, page, paragraph, table
+from odradek.spark_jobs.jobs.reports.topic_summary import SummarySource, Times, bars_of
 from odradek.spark_jobs.jobs.sizing import open_for_topics, sizes_on_disk
-from odradek.spark_jobs.jobs.summary import SummarySource, Times, bars_of
 
 TIME_BUCKETS = 40
 # Beside key and value a record takes about this on disk before compression: lengths, deltas, its share of the header.
@@ -22,13 +22,13 @@ RECORD_OVERHEAD = 12
 def measure(spark: Any, source_options: dict[str, str], on_disk: dict[tuple[str, int], int]) -> dict[str, Any]:
     """All numbers of the report, in one pass. ``on_disk`` is bytes by partition, for the compression ratio."""
     spark.dataSource.register(SummarySource)
-    frame = spark.read.format(summary.FORMAT).options(**unsplit(source_options)).load()
+    frame = spark.read.format(topic_summary.FORMAT).options(**unsplit(source_options)).load()
     partitions, sizes, times, keys = [], dict[str, dict[int, int]](), dict[str, Times](), dict[str, dict[str, int]]()
     for row in _by_partition(frame).collect():
         name, numbers = row["topic"], json.loads(row["numbers"])
         stored = on_disk.get((name, row["partition"]))
         plain = numbers["bytes"] + numbers["records"] * RECORD_OVERHEAD
-        told = {each: numbers[each] for each in summary.NUMBERS}
+        told = {each: numbers[each] for each in topic_summary.NUMBERS}
         ratio = round(plain / stored, 2) if stored else None
         place = {"topic": name, "partition": row["partition"]}
         partitions.append({**place, **told, "keys": row["keys"], "on_disk": stored, "compression": ratio})

@@ -10,12 +10,12 @@ from typing import Any
 
 import click
 
-from odradek.spark_jobs._driver.batches import await_open_transactions
-from odradek.spark_jobs._driver.checkpoint import Checkpoint
-from odradek.spark_jobs._driver.session import Files, Launch, kafka_options, say, spark_options
-from odradek.spark_jobs._settings.connection import connection_options
-from odradek.spark_jobs._settings.options import ReadOptions
+from odradek.spark_jobs.driver.batches import await_open_transactions
+from odradek.spark_jobs.driver.checkpoint import Checkpoint
+from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
+from odradek.spark_jobs.options.connection import connection_options
+from odradek.spark_jobs.options.read import ReadOptions
 
 _CLOCK_SKEW = "INTERVAL 1 MINUTE"
 """A timestamp that is at most this far ahead counts as the present. Otherwise a fast clock would close no window."""

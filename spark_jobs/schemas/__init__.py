@@ -10,13 +10,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from odradek.spark_jobs.schemas._expressions import decode_column, encode_column
-from odradek.spark_jobs.schemas._outages import OUTAGE_TIMEOUT_MS, open_for_query
+from odradek.spark_jobs.schemas.expressions import decode_column, encode_column
+from odradek.spark_jobs.schemas.outages import OUTAGE_TIMEOUT_MS, open_for_query
 
 if TYPE_CHECKING:
     from pyspark.sql import DataFrame, Observation
 
-    from odradek.spark_jobs._settings.write_options import WriteOptions
+    from odradek.spark_jobs.options.write import WriteOptions
 
 METRICS = "from_schema_registry"
 _WRITE_METRICS = "to_schema_registry"
@@ -67,9 +67,9 @@ def from_schema_registry(
     """
     from pyspark.sql import functions as f
 
-    from odradek.spark_jobs._pyspark.threads import write_from_any_thread
-    from odradek.spark_jobs.schemas._originals import ORIGINALS, with_originals
-    from odradek.spark_jobs.schemas.apply import DEAD_LETTER, Decode, asks_for_decimals, reader_schema
+    from odradek.spark_jobs.connector.patches.threads import write_from_any_thread
+    from odradek.spark_jobs.schemas.decoding import DEAD_LETTER, Decode, asks_for_decimals, reader_schema
+    from odradek.spark_jobs.schemas.originals import ORIGINALS, with_originals
 
     options = _letter_options(mode, dead_letter)
     client: dict[str, Any] = {
@@ -140,11 +140,11 @@ def to_schema_registry(
     """
     from pyspark.sql.types import BinaryType
 
-    from odradek.spark_jobs._pyspark.stream_start import check_streams_at_start
-    from odradek.spark_jobs._pyspark.threads import write_from_any_thread
-    from odradek.spark_jobs.schemas._encoding.choice import Choice, column_type
-    from odradek.spark_jobs.schemas._encoding.headers import encoded_part, without_schema_header
-    from odradek.spark_jobs.schemas._encoding.work import Encode, warn_of_nulls
+    from odradek.spark_jobs.connector.patches.stream_start import check_streams_at_start
+    from odradek.spark_jobs.connector.patches.threads import write_from_any_thread
+    from odradek.spark_jobs.schemas.encoding.choice import Choice, column_type
+    from odradek.spark_jobs.schemas.encoding.encoder import Encode, warn_of_nulls
+    from odradek.spark_jobs.schemas.encoding.headers import encoded_part, without_schema_header
 
     options, target = _letter_options(mode, dead_letter), into or column
     choice = Choice(subject, str(version), schema_id, schema, format, register, message)
@@ -165,8 +165,8 @@ def to_schema_registry(
 
 
 def _letter_options(mode: str, dead_letter: Mapping[str, str] | None) -> WriteOptions | None:
-    from odradek.spark_jobs._settings.write_options import WriteOptions
-    from odradek.spark_jobs.schemas.apply import DEAD_LETTER, MODES
+    from odradek.spark_jobs.options.write import WriteOptions
+    from odradek.spark_jobs.schemas.decoding import DEAD_LETTER, MODES
 
     if mode not in MODES:
         raise ValueError(f"mode is {mode!r}; expected one of {', '.join(MODES)}")
@@ -210,9 +210,9 @@ def _converted(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, str, 
     """
     from pyspark.sql.types import StructType
 
-    from odradek.spark_jobs._pyspark.interpreter import use_drivers_python
-    from odradek.spark_jobs.compat import HAS_ARROW_FUNCTIONS
-    from odradek.spark_jobs.schemas.apply import ERROR, nullable
+    from odradek.spark_jobs.connector.patches.interpreter import use_drivers_python
+    from odradek.spark_jobs.schemas.decoding import ERROR, nullable
+    from odradek.spark_jobs.spark_versions import HAS_ARROW_FUNCTIONS
 
     use_drivers_python()
     if not HAS_ARROW_FUNCTIONS:
@@ -229,7 +229,7 @@ def _named(name: str) -> str:
 
 
 def _check_originals(frame: DataFrame, column: str) -> None:
-    from odradek.spark_jobs.schemas._originals import letter_columns
+    from odradek.spark_jobs.schemas.originals import letter_columns
 
     key, value = letter_columns(frame.columns, column)
     for name in filter(None, (key, value if column == "key" else None)):

@@ -8,8 +8,8 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from odradek.schemas._identity import HEAD_SIZES, split
 from odradek.schemas.framing import HEAD, MAX_DEPTH, FrameError, message_path
+from odradek.schemas.identity import HEAD_SIZES, split
 from odradek.timer.plurals import counted
 
 __all__ = ["HEAD", "MAX_DEPTH", "FrameError", "Framed", "message_path", "take_apart"]

@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.children.child import ManagedProcess, free_ports
 from tests.support.cluster import HOST
 from tests.support.prerequisites import require, unavailable
 

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
-from odradek.dev.cluster import small_cluster_settings
+from odradek.dev.cluster.brokers import small_cluster_settings
 from tests.applications.packages import java
 from tests.applications.records import PARTITIONS, amounts
 from tests.reference.kraft import running_kraft

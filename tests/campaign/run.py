@@ -7,7 +7,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from tests.campaign import clocks, isolation, java_client
 from tests.campaign.checker import check
 from tests.campaign.churn_load import CHURN_SETTINGS, ChurnLoad

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
-from odradek.broker.share.persister import ShareKey
-from odradek.broker.share.state.keys import state_partition
+from odradek.broker.coordinators.share.keys import state_partition
+from odradek.broker.coordinators.share.persister import ShareKey
 from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from odradek.dev import processes
+from odradek.dev.children import child
 from odradek.dev.polling import wait_until
 from tests.support.cluster import CLOCK, python_environment
 
@@ -16,12 +16,12 @@ OPTIONS = "--profile production --minutes 0 --topics 500 --groups 50 --rate 50 -
 def test_a_large_secured_cluster_stays_available_and_loses_nothing(tmp_path):
     # It keeps to this worker's ports, or another worker could take the port of a killed server.
     program = (
-        f"import runpy; from odradek.dev import processes; processes.PORTS = {processes.PORTS}; "
+        f"import runpy; from odradek.dev.children import child as processes; processes.PORTS = {child.PORTS}; "
         "runpy.run_module('tests.campaign', run_name='__main__')"
     )
     command = [sys.executable, "-c", program, *OPTIONS.split()]
     environment = python_environment()
-    campaign = processes.ManagedProcess("campaign", command, tmp_path / "campaign.log", environment=environment)
+    campaign = child.ManagedProcess("campaign", command, tmp_path / "campaign.log", environment=environment)
     try:
         wait_until(lambda: not campaign.is_running, CLOCK, 1_200_000, 500)
     finally:

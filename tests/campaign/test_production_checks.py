@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from tests.campaign.checker import Acknowledged, History, Position
 from tests.campaign.production.availability import wait_for_all
 from tests.campaign.production.checks import Row, check_records, check_stored

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from odradek.dev.zookeeper import EmbeddedZooKeeper
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.support.cluster import CLOCK, HOST
 
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from odradek.cli._records.sender import Sender
-from odradek.client._offsets import LATEST, find_offsets
-from odradek.client._producer import ProduceError, Producer
-from odradek.client._topics import partition_count
+from odradek.cli.records.sender import Sender
+from odradek.client.admin.topics import partition_count
 from odradek.client.errors import CommandError
-from odradek.client.group_offsets import end_offsets
+from odradek.client.groups.offsets import end_offsets
+from odradek.client.offsets import LATEST, find_offsets
+from odradek.client.producer import ProduceError, Producer
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode

@@ -1,6 +1,6 @@
 import pytest
 
-from odradek.client._fetcher import FetchError, FetchSettings, PartitionGone
+from odradek.client.fetcher import FetchError, FetchSettings, PartitionGone
 from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchResponse

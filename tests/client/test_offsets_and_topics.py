@@ -1,7 +1,7 @@
 import pytest
 
-from odradek.client._offsets import EARLIEST, LATEST, find_offsets
-from odradek.client._topics import create_topic, partition_count
+from odradek.client.admin.topics import create_topic, partition_count
+from odradek.client.offsets import EARLIEST, LATEST, find_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -2,7 +2,7 @@ import contextlib
 
 import pytest
 
-from odradek.client._producer import ProduceError, Producer, ProducerSettings
+from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.client.transaction import Transaction
 from odradek.network.client.cluster_client import ClusterUnavailable
 from odradek.network.client.connection import AuthenticationFailed

@@ -1,12 +1,12 @@
 """The behaviour that the command line and the console get from the shared client."""
 
 from odradek.broker.console.api.produce import RecordProducer
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import LATEST, offsets
-from odradek.broker.console.records._responses import responses
-from odradek.cli._records.bench_produce import ProduceLoad
-from odradek.cli._records.consume import Reader
-from odradek.client.group_offsets import EARLIEST
+from odradek.broker.console.question import Question
+from odradek.broker.console.reading import LATEST, offsets
+from odradek.broker.console.records.responses import responses
+from odradek.cli.records.bench_loads import ProduceLoad
+from odradek.cli.records.consume import Reader
+from odradek.client.groups.offsets import EARLIEST
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.messages.produce import ProduceResponse
 from odradek.timer.chance import SeededChance
@@ -35,7 +35,7 @@ def test_produce_without_acks_expects_no_response(topic):
 
 
 def test_consume_skips_nothing_of_a_topic_that_is_recreated_between_two_metadata_requests(client, topic, monkeypatch):
-    monkeypatch.setattr("odradek.cli._records.consuming.session.METADATA_INTERVAL_MS", 3_600_000)
+    monkeypatch.setattr("odradek.cli.records.consuming.session.METADATA_INTERVAL_MS", 3_600_000)
     topic.write(b"old")
     records = Reader(client, topic.name, 0, EARLIEST, False).records(60_000)
     assert next(records)[1].value == b"old"

@@ -2,9 +2,9 @@
 
 import contextlib
 
-from odradek.client._fetcher import Fetcher, FetchSettings
-from odradek.client._outgoing import Batch
 from odradek.client.batches import visible_records
+from odradek.client.fetcher import Fetcher, FetchSettings
+from odradek.client.outgoing import Batch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import client_security

@@ -11,7 +11,7 @@ from unittest import mock
 import pytest
 
 from odradek import Cluster
-from odradek.cli._connection import client
+from odradek.cli.connection import client
 from odradek.network.client.cluster_client import ClusterClient
 from tests.support.commands import Done, run
 from tests.support.polling import eventually

@@ -11,7 +11,7 @@ import kafka as kafka_python
 import pytest
 
 import odradek
-from odradek.client._producer import Producer, ProducerSettings
+from odradek.client.producer import Producer, ProducerSettings
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import ConnectionFailed

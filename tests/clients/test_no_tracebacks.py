@@ -19,8 +19,8 @@ import click
 import pytest
 
 from odradek import Cluster
-from odradek.cli._connection import client
-from odradek.spark_jobs._driver import session
+from odradek.cli.connection import client
+from odradek.spark_jobs.driver import session
 from odradek.spark_jobs.jobs import JOBS
 from tests.support.cluster import HOST, python_environment
 from tests.support.commands import Done, run

@@ -16,10 +16,10 @@ from confluent_kafka import Consumer, Producer
 from confluent_kafka import TopicPartition as Position
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
-from odradek.cli._replicas.reassignment_files import to_json
-from odradek.cli._replicas.replica_directories import Place, Replica, places
-from odradek.cli._replicas.replica_sizes import sizes_on
 from odradek.cli.main import odradek
+from odradek.cli.replicas.directories import Place, Replica, places
+from odradek.cli.replicas.reassignment_files import to_json
+from odradek.cli.replicas.sizes import sizes_on
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.log.files.txn_index import TransactionIndex
+from odradek.log.segments.txn_index import TransactionIndex
 from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,

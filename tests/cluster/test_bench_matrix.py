@@ -5,15 +5,18 @@ import sys
 
 import pytest
 
-from benchmarks import bystander, matrix, raw_topic, suite_parts
-from benchmarks.matrix import _loads, _measure
-from benchmarks.matrix._cells import cell_named
-from benchmarks.matrix._clusters import ODRADEK, USER, targets_of
-from benchmarks.matrix._command import QUICK_PLAN
-from benchmarks.matrix._loads import loaded
-from benchmarks.matrix._loop import Loop
-from benchmarks.matrix._records import batches
-from benchmarks.matrix._writers import Producer
+from benchmarks import matrix
+from benchmarks.interference import bystander
+from benchmarks.matrix import loads, measure
+from benchmarks.matrix.cells import cell_named
+from benchmarks.matrix.clusters import ODRADEK, USER, targets_of
+from benchmarks.matrix.command import QUICK_PLAN
+from benchmarks.matrix.loads import loaded
+from benchmarks.matrix.loop import Loop
+from benchmarks.matrix.records import batches
+from benchmarks.matrix.writers import Producer
+from benchmarks.method import raw_topic
+from benchmarks.suite import parts
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages import alter_client_quotas as quotas
 from tests.support.cluster import CLOCK
@@ -30,7 +33,7 @@ def targets():
 
 @pytest.fixture(autouse=True)
 def short_backlog(monkeypatch):
-    monkeypatch.setattr(_loads, "BACKLOG_BYTES", 50_000)
+    monkeypatch.setattr(loads, "BACKLOG_BYTES", 50_000)
 
 
 @pytest.mark.parametrize(
@@ -81,7 +84,7 @@ def test_a_consumer_raises_errors_and_foreign_records(targets, monkeypatch):
         with pytest.raises(RuntimeError, match="with error 1 "):
             load.window(0)
     with loaded(cell, targets[1].brokers) as load:
-        monkeypatch.setattr(_loads, "batches", lambda *_: batches("none", 3))
+        monkeypatch.setattr(loads, "batches", lambda *_: batches("none", 3))
         with pytest.raises(RuntimeError, match="that nobody wrote"):
             load.window(0, compare_bytes=True)
 
@@ -106,14 +109,14 @@ def test_tls_clients_are_subject_to_the_quota(targets):
 
 def test_a_failure_costs_one_cell_and_replaces_the_broker(targets, monkeypatch):
     target, cell = targets[1], cell_named("produce-none-1x1-c1")
-    run = _measure.Matrix(QUICK_PLAN, 2)
+    run = measure.Matrix(QUICK_PLAN, 2)
 
     def dying(*_, **__):
         raise RuntimeError("the broker closed a connection")
 
     before = target.brokers.pids
     with monkeypatch.context() as patch:
-        patch.setattr(_loads.Load, "window", dying)
+        patch.setattr(loads.Load, "window", dying)
         assert run.measure(cell, [target]) == []
     assert run.failures == {f"odradek: {cell.name}": "RuntimeError: the broker closed a connection"}
     assert target.brokers.pids != before
@@ -136,12 +139,12 @@ def test_the_command_measures_variants_and_writes_its_results(tmp_path, monkeypa
     found = printed(matrix.main, arguments, monkeypatch, capsys)
     assert found == json.loads(output.read_text())
     assert found["extension"]["pure"] is False
-    rate, *_, latency = suite_parts.MATRIX.read(found)
+    rate, *_, latency = parts.MATRIX.read(found)
     assert (rate.name, list(rate.values), latency.name) == ("commit-1-c2", ["odradek", "pure"], "end-to-end latency")
     assert "| `commit-1-c2` | requests/s |" in output.with_suffix(".md").read_text(encoding="utf-8")
 
 
 def test_every_bystander_is_measured_beside_every_expensive_request(monkeypatch, capsys):
-    rows = list(suite_parts.of_rounds(printed(bystander.main, ["--targets", "odradek"], monkeypatch, capsys)))
+    rows = list(parts.of_rounds(printed(bystander.main, ["--targets", "odradek"], monkeypatch, capsys)))
     assert len(rows) == 4 * 3
     assert all(row.values["odradek"] > 0 for row in rows)

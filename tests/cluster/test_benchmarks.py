@@ -7,15 +7,18 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from benchmarks import batches, client_load, connections, group_load, raw_topic, small_requests
-from benchmarks.closed_loop import write
-from benchmarks.ordinary._command import main as ordinary
-from benchmarks.raw_clients import CLASSIC, MODERN, Versions
-from benchmarks.raw_comparison import Workload
-from benchmarks.rounds import Workloads
-from benchmarks.targets import OdradekTarget
+from benchmarks.components import group_load
+from benchmarks.footprint import connections
+from benchmarks.latency.ordinary.command import main as ordinary
+from benchmarks.method import raw_topic
+from benchmarks.method.closed_loop import write
+from benchmarks.method.raw_clients import CLASSIC, MODERN, Versions
+from benchmarks.method.raw_comparison import Workload
+from benchmarks.method.rounds import Workloads
+from benchmarks.method.targets import OdradekTarget
+from benchmarks.throughput import batches, client_load, small_requests
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper_servers import zookeeper_server
 

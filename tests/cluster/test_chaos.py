@@ -10,8 +10,8 @@ from confluent_kafka import Consumer, Producer
 from kafka import KafkaConsumer
 
 from odradek import Cluster
-from odradek.dev._faults.chaos import Run
-from odradek.dev._faults.kinds import BY_EVENT, DELIVERIES
+from odradek.dev.faults.chaos import Run
+from odradek.dev.faults.kinds import BY_EVENT, DELIVERIES
 from tests.cluster.chaos_applications import CASES, PATIENCE_S, RELAYS, run_until, stop_aiokafka, stored
 from tests.cluster.test_pytest_plugin import run_pytest
 from tests.support.wire import fresh_name

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from confluent_kafka import Consumer, ShareConsumer
 
-from odradek.client.group_view import view
+from odradek.client.groups.view import view
 from odradek.network.client.group_offsets import fetch_offsets
 from odradek.network.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from tests.support import commands, wire

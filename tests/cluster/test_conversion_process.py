@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 from typing import Any
 
-from benchmarks.targets import children
+from benchmarks.method.targets import children
 from odradek.log.records.old_formats import encode_message, iter_entries
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.errors import ErrorCode

@@ -5,8 +5,8 @@ import shutil
 
 import pytest
 
-from odradek.client._configs import describe_configs
-from odradek.controller.zk.payloads import decode_topic
+from odradek.client.admin.configs import describe_configs
+from odradek.controller.zk.znodes.payloads import decode_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest

@@ -8,8 +8,8 @@ from functools import partial
 
 import pytest
 
-from odradek.client.users import new_password
-from odradek.dev.processes import free_ports
+from odradek.client.admin.users import new_password
+from odradek.dev.children.child import free_ports
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,

@@ -14,8 +14,8 @@ from urllib.request import urlopen
 
 import pytest
 
+from odradek.dev.children.child import free_ports, is_listening
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports, is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from tests.support.cluster import CLOCK, HOST, ROOT, python_environment

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, pkcs12
 
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,

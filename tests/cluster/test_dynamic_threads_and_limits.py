@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.server import BrokerServer
+from odradek.broker.server.broker_server import BrokerServer
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition

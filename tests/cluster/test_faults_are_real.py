@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, ShareConsumer
 
 from odradek import Cluster, ClusterError
-from odradek.client.group_view import view
+from odradek.client.groups.view import view
 from odradek.errors import ClusterTimeoutError, InvalidFaultError
 from tests.support.polling import eventually
 from tests.support.wire import fresh_name

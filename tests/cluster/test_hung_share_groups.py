@@ -2,11 +2,11 @@
 
 import pytest
 
+from odradek.broker.coordinators.share.keys import _partition
+from odradek.broker.coordinators.share.persister import ShareKey
 from odradek.broker.internal_topic_names import SHARE_TOPIC
-from odradek.broker.share.persister import ShareKey
-from odradek.broker.share.state.keys import _partition
 from odradek.network.protocol.errors import ErrorCode
-from odradek.timer._spares import MAX_SPARES
+from odradek.timer.spares import MAX_SPARES
 from tests.cluster.hanging_site import NEVER_STALLED, write
 from tests.cluster.hanging_site import site as site
 from tests.support import wire

@@ -10,9 +10,9 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek import Cluster, ClusterError
-from odradek._calls.records import client_security
-from odradek.dev._faults.parts import selectors_of
-from odradek.dev._faults.rules import CLIENT_APIS
+from odradek.cluster.records import client_security
+from odradek.dev.faults.parts import selectors_of
+from odradek.dev.faults.rules import CLIENT_APIS
 from odradek.errors import ClusterTimeoutError, FaultNotFiredError, InvalidFaultError
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
@@ -346,5 +346,5 @@ def test_a_wrong_argument_does_not_end_the_cluster(cluster, call, arguments):
 
 
 def test_a_production_broker_does_not_load_the_faults():
-    program = "import sys, odradek.cli._services.server, odradek.broker.server_process; print(*sys.modules)"
+    program = "import sys, odradek.cli.servers.server, odradek.broker.server.process; print(*sys.modules)"
     assert "odradek.dev" not in subprocess.check_output([sys.executable, "-c", program], text=True)

@@ -14,10 +14,10 @@ import pytest
 from confluent_kafka import Producer
 from kazoo.client import KazooClient
 
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_partition_state, encode_partition_state
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_partition_state, encode_partition_state
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.topic_partition import TopicPartition
 from tests.cluster.test_controller import eventually, leaders

@@ -16,7 +16,7 @@ from urllib.request import urlopen
 import pytest
 from confluent_kafka import Producer
 
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from tests.support import release_data, wire
@@ -48,7 +48,7 @@ SETTINGS = {
 }
 SPARK_JOB = """
 import sys
-from odradek.spark_jobs._driver.session import open_session
+from odradek.spark_jobs.driver.session import open_session
 
 local = ("spark.ui.enabled=false", "spark.driver.host=127.0.0.1", "spark.driver.bindAddress=127.0.0.1")
 spark = open_session("read-back", "local[2]", local, short=True)

@@ -5,8 +5,8 @@ import time
 import pytest
 
 from odradek import Cluster
-from odradek._calls.fault import RULES
-from odradek.dev._faults.kinds import COMMITS
+from odradek.cluster.fault import RULES
+from odradek.dev.faults.kinds import COMMITS
 from tests.cluster.test_faults_are_real import GROUPS, Member, topic
 from tests.support.polling import eventually
 

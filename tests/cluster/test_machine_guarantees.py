@@ -5,7 +5,6 @@ import sys
 import pytest
 
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol._replica_tags import MARK, Standing, carried
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -14,6 +13,7 @@ from odradek.network.protocol.messages.alter_partition_reassignments import (
 )
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.protocol.replica_tags import MARK, Standing, carried
 from tests.support import wire
 from tests.support.cluster import CLOCK
 from tests.support.commands import run

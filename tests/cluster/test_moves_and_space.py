@@ -109,7 +109,7 @@ def test_replicas_leave_a_full_disk_for_the_broker_and_the_directory_with_room(s
 
 
 def test_the_wait_for_deletions_has_a_bound(start, monkeypatch):
-    monkeypatch.setattr("odradek.cli._replicas.mover.DELETIONS_MS", 7000)
+    monkeypatch.setattr("odradek.cli.replicas.mover.DELETIONS_MS", 7000)
     servers = start("a", processes=2, settings={"log.segment.delete.delay.ms": 3_600_000} | SMALL_RESERVE)
     write(servers, "0", [7] * 4)
     done = run("brokers", "rebalance", "-b", servers)

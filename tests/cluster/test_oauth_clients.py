@@ -12,8 +12,8 @@ from click.testing import CliRunner
 from confluent_kafka import Producer
 
 from odradek.cli.main import odradek
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from odradek.log.files.properties_text import format_properties
 from tests.cluster.test_reauthentication import metric
 from tests.support.certificates import Authority

@@ -2,7 +2,7 @@
 
 import pytest
 
-from benchmarks.planned._trial import CHANGES, run, tally
+from benchmarks.failures.planned.trial import CHANGES, run, tally
 from tests.support.cluster import running_cluster
 
 ROUNDS = {"elections": 6, "restarts": 1}

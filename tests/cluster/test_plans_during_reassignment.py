@@ -3,8 +3,8 @@
 import json
 import os
 
-from odradek.cli._replicas import mover, reassignment_throttles
-from odradek.cli._replicas.reassignments import ongoing
+from odradek.cli.replicas import mover, reassignment_throttles
+from odradek.cli.replicas.reassignments import ongoing
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsResponse

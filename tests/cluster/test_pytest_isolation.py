@@ -51,7 +51,7 @@ def test_the_fault_has_ended(kafka, kafka_topic):
 @pytest.mark.xfail(strict=True)
 def test_interrupted_while_it_injects(kafka, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr("odradek.supervisor.Connection._answer_to", lambda *_: pytest.fail("Timeout"))
+        patch.setattr("odradek.cluster.supervisor.Connection._answer_to", lambda *_: pytest.fail("Timeout"))
         kafka.inject("Produce", error="INVALID_RECORD", times=None)
 
 @pytest.fixture(scope="module")

@@ -78,8 +78,8 @@ def test_the_default_broker_outlives_marked_tests(project, conftest):
 RECORDING = """
 import pathlib
 import pytest
-from odradek._calls import started
-from odradek.shared import SharedCluster
+from odradek.cluster import started
+from odradek.pytest_plugin.shared_cluster import SharedCluster
 
 def note(*words):
     with open("events", "a") as file:

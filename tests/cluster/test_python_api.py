@@ -242,10 +242,10 @@ def test_errors_advise_arguments(tmp_path: Path) -> None:
 
 def test_the_first_request_waits_for_no_interval(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """With an interval of an hour, a supervisor that waits before it answers would never start the cluster."""
-    source = "from odradek.dev import controlled\ncontrolled._LOOK_MS = 3_600_000\n"
+    source = "from odradek.dev.control import controlled\ncontrolled._LOOK_MS = 3_600_000\n"
     (tmp_path / "sitecustomize.py").write_text(source)
     monkeypatch.setenv("PYTHONPATH", f"{tmp_path}{os.pathsep}{ROOT}")
-    monkeypatch.setattr("odradek.supervisor._ANSWER_TIMEOUT_S", 60)
+    monkeypatch.setattr("odradek.cluster.supervisor._ANSWER_TIMEOUT_S", 60)
     with Cluster() as cluster:
         assert cluster.running() == [0]
 

@@ -7,11 +7,11 @@ from contextlib import contextmanager
 
 import pytest
 
-from odradek.broker import _departure
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.server import BrokerServer
-from odradek.dev.processes import free_ports
-from odradek.log._directory.life_note import NOTE_FILE
+from odradek.broker.server import departure
+from odradek.broker.server.broker_server import BrokerServer
+from odradek.dev.children.child import free_ports
+from odradek.log.directory.life_note import NOTE_FILE
 from tests.cluster.test_processes import Load, create, healthy
 from tests.support import wire
 from tests.support.cluster import HOST, ROOT, WITHOUT_KAFKA4, Broker, Cluster
@@ -174,7 +174,7 @@ def test_a_start_beside_a_stopping_broker_ends_no_session(chroot, tmp_path, monk
     cluster, logs = Cluster(["odradek"], tmp_path, chroot, LONG_SESSION), []
     (live,) = cluster.brokers
     server = BrokerServer(KafkaConfig(live.settings))
-    monkeypatch.setattr(_departure, "LEAVE_MS", 10**6)
+    monkeypatch.setattr(departure, "LEAVE_MS", 10**6)
     server.startup()
     live.log_file.touch()
     stop_controller = server.controller.shutdown

@@ -13,9 +13,9 @@ import pytest
 from click.testing import CliRunner
 from confluent_kafka import Producer
 
-from odradek.cli._replicas.reassignment_files import to_json
-from odradek.cli._replicas.reassignments import ongoing
 from odradek.cli.main import odradek
+from odradek.cli.replicas.reassignment_files import to_json
+from odradek.cli.replicas.reassignments import ongoing
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from tests.support.cluster import CLOCK, Cluster

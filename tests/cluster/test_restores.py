@@ -5,9 +5,9 @@ import time
 
 import pytest
 
-from odradek.controller._eligibility import BRIEF_WAIT_MS
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import EmbeddedZooKeeper
+from odradek.controller.elections.eligibility import BRIEF_WAIT_MS
+from odradek.dev.children.child import free_ports
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.cluster.test_lost_data import TOPIC, Orders, produce, set_aside, values_in
 from tests.support import wire
 from tests.support.cluster import CLOCK

@@ -8,9 +8,9 @@ from functools import partial
 
 import pytest
 
-from odradek.client._producer import Producer, ProducerSettings
-from odradek.controller.zk.payloads import encode_config
-from odradek.dev.processes import free_ports
+from odradek.client.producer import Producer, ProducerSettings
+from odradek.controller.zk.znodes.payloads import encode_config
+from odradek.dev.children.child import free_ports
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.protocol.errors import ErrorCode

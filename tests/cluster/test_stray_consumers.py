@@ -10,7 +10,7 @@ from aiokafka import AIOKafkaConsumer, TopicPartition
 from confluent_kafka import Consumer
 from confluent_kafka import TopicPartition as Position
 
-from odradek.broker.replication._leader.replica_selector import RACK_AWARE_CLASS
+from odradek.broker.replication.leader.replica_selector import RACK_AWARE_CLASS
 from odradek.broker.replication.results import DEBUGGING_REPLICA_ID
 from odradek.network.protocol.errors import ErrorCode
 from tests.support import wire

@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 
 from odradek import Cluster, ClusterError
-from odradek.dev._template import owner
-from odradek.dev._template.conditions import READ_AT_START, SWITCH
-from odradek.dev._template.owner import TEMPLATE
-from odradek.dev.parent import METHOD
-from odradek.dev.processes import ODRADEK, LoggedServer, free_ports, is_listening
+from odradek.dev.children.child import ODRADEK, LoggedServer, free_ports, is_listening
+from odradek.dev.children.parent import METHOD
+from odradek.dev.children.template import owner
+from odradek.dev.children.template.conditions import READ_AT_START, SWITCH
+from odradek.dev.children.template.owner import TEMPLATE
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.process_table import (
@@ -287,7 +287,7 @@ import sysconfig  # it reads HOME for the folder of the user's packages, which i
 read = type(os.environ).__getitem__
 type(os.environ).__getitem__ = lambda self, name: (print(name), read(self, name))[1]
 os.urandom = os.getpid = os.getcwd = random._urandom = None
-from odradek.cli._services import template
+from odradek.cli.servers import template
 template.serve = lambda _: None
 template.run_template(0)
 """

@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from odradek.dev._template.conditions import SWITCH
-from odradek.dev.parent import METHOD
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
+from odradek.dev.children.parent import METHOD
+from odradek.dev.children.template.conditions import SWITCH
 from tests.support.cluster import python_environment
 from tests.support.debugger import Debugger
 from tests.support.platforms import linux_only
@@ -26,7 +26,7 @@ PATCHES = {
 SUBPROCESSES = """
 import asyncio, os, subprocess
 from odradek import Cluster
-from odradek.dev._template.owner import TEMPLATE
+from odradek.dev.children.template.owner import TEMPLATE
 from tests.support.process_table import is_forked
 
 async def from_a_loop():

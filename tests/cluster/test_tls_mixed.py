@@ -12,8 +12,8 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.client.security import client_security
 from odradek.network.protocol.messages.metadata import MetadataRequest

@@ -15,18 +15,18 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 import odradek
-from odradek.dev.processes import free_ports
-from odradek.log._remote.folder import FolderStore
-from odradek.log._remote.intent import load_intent
-from odradek.log._remote.layout import clusters, places
+from odradek.dev.children.child import free_ports
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.records.record import iter_records
-from odradek.network.protocol._replica_tags import MARK, LogSummary, carried
+from odradek.log.remote.intent import load_intent
+from odradek.log.remote.store.folder import FolderStore
+from odradek.log.remote.store.layout import clusters, places
 from odradek.network.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
+from odradek.network.protocol.replica_tags import MARK, LogSummary, carried
 from tests.support import release_data as data
 from tests.support.batches import iter_batches
 from tests.support.cluster import CLOCK, KAFKA4, ROOT, Cluster, running_cluster

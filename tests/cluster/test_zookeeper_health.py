@@ -5,9 +5,9 @@ import socket
 
 import pytest
 
-from odradek.cli._admin import zookeeper_health
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import EmbeddedZooKeeper
+from odradek.cli.cluster import zookeeper_health
+from odradek.dev.children.child import free_ports
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.site.test_site import commands_in
 from tests.support.certificates import Authority
 from tests.support.cluster import CLOCK, HOST, ROOT, running_cluster

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from kazoo.exceptions import ConnectionDropped, NoAuthError
 
-from odradek.broker.metrics import MetricsRegistry
-from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.broker.monitoring.metrics import MetricsRegistry
+from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.ops import SetData
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import ZooKeeperServer
+from odradek.dev.children.child import free_ports
+from odradek.dev.zookeeper.apache import ZooKeeperServer
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.crashes import LONG_SESSION, restart_quickly
 from tests.support.platforms import linux_only

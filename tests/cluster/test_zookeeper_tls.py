@@ -11,7 +11,7 @@ from kazoo.exceptions import NoAuthError
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.security.zookeeper_tls import zookeeper_tls
-from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.ops import Create, GetData, SetData
 from odradek.controller.zk.session import ConnectTimeoutError
 from tests.support.certificates import PASSWORD, Authority

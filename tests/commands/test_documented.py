@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from odradek.dev.processes import ManagedProcess
+from odradek.dev.children.child import ManagedProcess
 from tests.reference.kafka import cache_folder
 from tests.support.paths import ROOT
 from tests.support.polling import eventually
@@ -16,30 +16,30 @@ from tests.support.prerequisites import require
 TIMEOUT_S = 1200
 ONE_ROUND = "--quick --warm-up 0 --spare 0"
 SHORT_FORMS = {
-    "benchmarks.aged": ["--scale 0.01"],
-    "benchmarks.catch_up": ["--megabytes 4 --rounds 1"],
-    "benchmarks.cold_start": ["--quick --rounds 1"],
-    "benchmarks.command_line": [ONE_ROUND],
-    "benchmarks.crash": ["--targets odradek --roles leader"],
-    "benchmarks.fresh_clusters": ["--quick --group"],
-    "benchmarks.interpreters": [ONE_ROUND],
-    "benchmarks.lost_machine": ["--faults killed --clients librdkafka"],
-    "benchmarks.ordinary": ["--quick --sides odradek --clients librdkafka"],
-    "benchmarks.many_partitions": ["--partitions 300 --busy 6 --events stops"],
-    "benchmarks.planned": ["--rounds 1 --busy 0 --changes elections --clients aiokafka"],
-    "benchmarks.restarted_consumer": ["--quick --targets odradek"],
-    "benchmarks.share_groups": [ONE_ROUND],
-    "benchmarks.spark_source": ["--quick --only ^short"],
-    "benchmarks.spark_zip": [""],
+    "benchmarks.interference.aged": ["--scale 0.01"],
+    "benchmarks.latency.catch_up": ["--megabytes 4 --rounds 1"],
+    "benchmarks.spark.cold_start": ["--quick --rounds 1"],
+    "benchmarks.throughput.command_line": [ONE_ROUND],
+    "benchmarks.failures.crash": ["--targets odradek --roles leader"],
+    "benchmarks.footprint.fresh_clusters": ["--quick --group"],
+    "benchmarks.throughput.interpreters": [ONE_ROUND],
+    "benchmarks.failures.lost_machine": ["--faults killed --clients librdkafka"],
+    "benchmarks.latency.ordinary": ["--quick --sides odradek --clients librdkafka"],
+    "benchmarks.failures.many_partitions": ["--partitions 300 --busy 6 --events stops"],
+    "benchmarks.failures.planned": ["--rounds 1 --busy 0 --changes elections --clients aiokafka"],
+    "benchmarks.failures.restarted_consumer": ["--quick --targets odradek"],
+    "benchmarks.throughput.share_groups": [ONE_ROUND],
+    "benchmarks.spark.source": ["--quick --only ^short"],
+    "benchmarks.spark.zip_reread": [""],
     "benchmarks.suite": [
         "--quick",
         "--quick --parts clients",
         "--quick --parts LinkedIn",
         "--quick --parts '5,000 partitions'",
     ],
-    "benchmarks.tail_reads": ["--rounds 1"],
-    "benchmarks.timer": ["--quick --plot"],
-    "benchmarks.waits": ["--quick --brokers 1 --only librdkafka"],
+    "benchmarks.throughput.tail_reads": ["--rounds 1"],
+    "benchmarks.components.timer": ["--quick --plot"],
+    "benchmarks.latency.waits": ["--quick --brokers 1 --only librdkafka"],
     "tests.campaign": ["--minutes 0.1 --run-seconds 10"],  # test_production.py runs the other profile
     "tests.differential": ["--count 6"],
     "tests.fuzz": ["--frames 200 --files 20 --alone 20"],
@@ -75,7 +75,7 @@ SHORT_FORMS = {
     "tests.support.release_data": ["b436027"],
 }
 """Arguments by module. A benchmark that is not listed runs with `--quick`."""
-NEED_COMPOSE = {"benchmarks.idle_compose"}
+NEED_COMPOSE = {"benchmarks.footprint.idle_compose"}
 """tests/docker runs these, on its cluster."""
 NEED_GO = ("tests.peers.franz_go", "tests.peers.kgo")
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from odradek.dev.processes import free_ports
-from odradek.log.records.compression import Codec
+from odradek.dev.children.child import free_ports
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder
 from odradek.log.records.varint import encode_varlong
 from odradek.network.protocol.messages import alter_client_quotas as quotas

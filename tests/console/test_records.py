@@ -8,7 +8,7 @@ from pathlib import Path
 from confluent_kafka import Producer
 from playwright.sync_api import Browser, Page, expect
 
-from odradek.broker.console.records._responses import PARTITION_BYTES
+from odradek.broker.console.records.responses import PARTITION_BYTES
 from tests.console.content import HARM, OPEN_TRANSACTION, RECORDS, SECRET
 from tests.console.test_views import rows
 from tests.console.visit import PHONE, Visit

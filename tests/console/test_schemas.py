@@ -12,7 +12,7 @@ from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from playwright.sync_api import expect
 
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from odradek.log.records.varint import encode_varlong
 from tests.console.content import HARM
 from tests.console.test_records import SCHEMA, shown

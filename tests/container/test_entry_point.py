@@ -15,8 +15,8 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 from odradek.container.layout import Layout
 from odradek.container.zookeeper import EmbeddedZooKeeper
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.kazoo_session import KazooSession
-from odradek.dev.processes import ODRADEK, ManagedProcess, free_ports, is_listening
+from odradek.controller.zk.kazoo.session import KazooSession
+from odradek.dev.children.child import ODRADEK, ManagedProcess, free_ports, is_listening
 from tests.support import wire
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.container import Container, health_script

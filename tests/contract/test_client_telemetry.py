@@ -15,8 +15,8 @@ from typing import NamedTuple
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages import alter_configs
@@ -190,7 +190,7 @@ def test_commands(world: World) -> None:
 
 
 def test_a_push_is_shown_and_refused_as_kafka_refuses_it(world: World) -> None:
-    """What is in time, and what of several faults is told: tests/unit/broker/telemetry/test_clients.py."""
+    """What is in time, and what of several faults is told: tests/unit/broker/monitoring/telemetry/test_clients.py."""
     assert alter(world, "s", ("metrics", SET, "org.a"), ("match", SET, "client_id=raw.*")) == (E.NONE, None)
     wait_listed(world, "s")
     with Connection(HOST, world.broker.port, "other", CLOCK) as connection:

@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from tests.support import wire
 from tests.support.codec_cases import CODECS, binary, independent_values, record_values
 from tests.support.commands import run

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from odradek import Cluster
-from odradek.cli._kafka_tools.run import run as run_tool
+from odradek.container.kafka_tools import run as run_tool
 from tests.support import commands, wire
 from tests.support.transactions import transactional_producer, wait_none_open
 
@@ -116,7 +116,7 @@ def read(reader):
     ],
 )
 def test_a_batch_read_of_spark(cluster, held, caplog, options, values, is_held):
-    batch = pytest.importorskip("odradek.spark_jobs._reading.batch")
+    batch = pytest.importorskip("odradek.spark_jobs.connector.reading.batch")
     given = {name: json.dumps({held: {"0": each}}) if isinstance(each, int) else each for name, each in options.items()}
     assert (
         read(batch.OdradekReader({"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": held, **given})) == values
@@ -125,7 +125,7 @@ def test_a_batch_read_of_spark(cluster, held, caplog, options, values, is_held):
 
 
 def test_a_reused_plan_warns_of_a_transaction_that_began_later(cluster, caplog):
-    batch = pytest.importorskip("odradek.spark_jobs._reading.batch")
+    batch = pytest.importorskip("odradek.spark_jobs.connector.reading.batch")
     topic = cluster.create_topic(configs={"retention.ms": "-1"})
     reader = batch.OdradekReader({"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic})
     (task,) = reader.partitions()

@@ -10,9 +10,9 @@ import subprocess
 import pytest
 from confluent_kafka import Consumer
 
-from odradek.cli._kafka_tools.run import run as run_tool
-from odradek.cli._records.bench_consume import ConsumeLoad
-from odradek.cli._records.consume import EARLIEST, Reader
+from odradek.cli.records.bench_consume import ConsumeLoad
+from odradek.cli.records.consume import EARLIEST, Reader
+from odradek.container.kafka_tools import run as run_tool
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.http_client import basic_credentials

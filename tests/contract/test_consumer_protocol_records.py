@@ -16,8 +16,8 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.groups.consumer.group import ConsumerGroup
-from odradek.broker.groups.records import loader
+from odradek.broker.coordinators.groups import loader
+from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.internal_topic_names import partition_for
 from odradek.network.client.connection import Connection
 from tests.reference import kafka

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import Record, iter_records
 from odradek.network.protocol.errors import ErrorCode

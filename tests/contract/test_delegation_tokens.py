@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from odradek.dev.polling import wait_until
-from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_delegation_token import CreatableRenewers, CreateDelegationTokenRequest
 from odradek.network.protocol.messages.describe_delegation_token import (

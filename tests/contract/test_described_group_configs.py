@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import encode_config
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import encode_config
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from tests.support import wire
 from tests.support.share_member import GROUP_RESOURCE

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.honoured import NOT_HONOURED
-from odradek.broker.config.keys import UpdateMode
-from odradek.broker.config.topic_keys import TOPIC_KEYS
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.definition import UpdateMode
+from odradek.broker.config.keys.topic import TOPIC_KEYS
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from tests.support import wire
 from tests.support.cluster import running_cluster

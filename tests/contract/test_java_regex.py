@@ -6,7 +6,7 @@ import pytest
 from py4j.protocol import Py4JError
 from pyspark.errors import PySparkException
 
-from odradek.network.java_regex.pattern import PatternError, compile_java, replace
+from odradek.network.inputs.java_regex import PatternError, compile_java, replace
 from tests.contract.test_principal_names import jvm  # noqa: F401
 
 pytestmark = pytest.mark.system

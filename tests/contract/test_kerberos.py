@@ -15,8 +15,8 @@ from click.testing import CliRunner
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.security.sasl.peer_logins import PeerLogins
 from odradek.cli.main import odradek
+from odradek.dev.children.child import free_ports, is_listening
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports, is_listening
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

@@ -12,7 +12,7 @@ import pytest
 
 from odradek.dev.polling import wait_until
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,

@@ -18,9 +18,9 @@ from pathlib import Path
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_message
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.deprecated_versions import LAST_DEPRECATED

@@ -14,9 +14,9 @@ from cryptography.x509.name import _ASN1Type
 from cryptography.x509.oid import NameOID
 from py4j.protocol import Py4JJavaError
 
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.security.principal_mapping import NoMatchingRule, PrincipalMapper
-from odradek.dev.java import find_java
+from odradek.dev.zookeeper.java import find_java
 from odradek.network.tls.certificates import distinguished_name, not_after, subject
 from tests.reference import kafka
 

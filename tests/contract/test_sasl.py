@@ -13,8 +13,8 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from odradek.dev.polling import wait_until
-from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.alter_user_scram_credentials import (

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from odradek.dev.children.child import free_ports, is_listening
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports, is_listening
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from odradek.controller.zk.paths import sanitize
+from odradek.controller.zk.znodes.paths import sanitize
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request

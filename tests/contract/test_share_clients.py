@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 from confluent_kafka import Producer
 
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from tests.support import wire
 from tests.support.polling import eventually
 from tests.support.share_consumers import ConfluentConsumer, JavaConsumer, accept_through, receive, running_jvm, settle

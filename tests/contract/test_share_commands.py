@@ -8,9 +8,9 @@ import subprocess
 
 import pytest
 
-from odradek.client.group_offsets import commit_offsets
+from odradek.client.groups.offsets import commit_offsets
 from odradek.log.topic_partition import TopicPartition
-from odradek.spark_jobs.mirror.groups import groups_of
+from odradek.spark_jobs.jobs.mirroring.groups import groups_of
 from tests.cluster.test_consume_protocols import Group
 from tests.reference import kafka, kraft
 from tests.support import wire

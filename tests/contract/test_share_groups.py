@@ -8,9 +8,9 @@ from collections import Counter
 
 import pytest
 
-from odradek.broker.groups.records import loader
+from odradek.broker.coordinators.groups import loader
 from odradek.broker.internal_topic_names import partition_for
-from odradek.client import group_view
+from odradek.client.groups import view
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages import incremental_alter_configs as configs
 from odradek.network.protocol.messages import offset_commit, offset_delete, offset_fetch
@@ -265,8 +265,8 @@ def test_describe_groups_6_reports_missing_groups(wire, group, topic):
 def test_our_admin_client_copes_with_describe_groups_6(kafka4, wire, group, topic):
     consumer_member.RawMember(wire, group, [topic]).join()
     with kafka4.client() as client:
-        assert not group_view.view(client, "nope").exists
-        assert group_view.view(client, group).group_type == "consumer"
+        assert not view.view(client, "nope").exists
+        assert view.view(client, group).group_type == "consumer"
 
 
 @pytest.fixture

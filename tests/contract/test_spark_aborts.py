@@ -15,9 +15,9 @@ from odradek.client.transaction import TransactionError, TransactionFencedError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ErrorCode
-from odradek.spark_jobs._writing import claims, markers, sink
-from odradek.spark_jobs._writing.effectively_once import BATCH_ID, QUERY_ID
-from odradek.spark_jobs._writing.sink import OdradekStreamWriter, OdradekWriter
+from odradek.spark_jobs.connector.writing import claims, markers, sink
+from odradek.spark_jobs.connector.writing.effectively_once import BATCH_ID, QUERY_ID
+from odradek.spark_jobs.connector.writing.sink import OdradekStreamWriter, OdradekWriter
 from tests.contract.test_spark_sink import Query
 from tests.spark.topics import open_on
 from tests.support.cluster import running_cluster

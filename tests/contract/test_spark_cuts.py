@@ -10,11 +10,11 @@ import pytest
 from pyspark.sql.pandas.types import from_arrow_schema
 
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
-from odradek.spark_jobs._settings.scratch import scratch_file
-from odradek.spark_jobs._writing import effectively_once as once
-from odradek.spark_jobs._writing.effectively_once import BATCH_ID, QUERY_ID, ReplayError
-from odradek.spark_jobs._writing.sink import OdradekWriter, write_batches
+from odradek.spark_jobs.connector.writing import effectively_once as once
+from odradek.spark_jobs.connector.writing.effectively_once import BATCH_ID, QUERY_ID, ReplayError
+from odradek.spark_jobs.connector.writing.sink import OdradekWriter, write_batches
 from odradek.spark_jobs.schemas import _letter_options
+from odradek.spark_jobs.workers.scratch import scratch_file
 from tests.contract.test_spark_aborts import assert_seen, query  # noqa: F401
 from tests.contract.test_spark_sink import PARTITIONS, Query
 from tests.support.polling import eventually

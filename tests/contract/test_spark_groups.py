@@ -12,8 +12,13 @@ from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.spark_jobs._offsets.group_offsets import COMMIT_TIMEOUT_MS, PAUSE_MS, GroupCommits, committed_offsets
-from odradek.spark_jobs._settings.options import Partition
+from odradek.spark_jobs.connector.offsets.group_offsets import (
+    COMMIT_TIMEOUT_MS,
+    PAUSE_MS,
+    GroupCommits,
+    committed_offsets,
+)
+from odradek.spark_jobs.options.read import Partition
 from odradek.timer.clock import ManualClock
 from tests.support.acl_matrix import MINE
 from tests.support.cluster import CLOCK, HOST, Cluster, Kind

@@ -7,10 +7,10 @@ import pyarrow as pa
 import pytest
 
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.spark_jobs._kept_clients import clients
-from odradek.spark_jobs._settings.write_options import WriteOptions
-from odradek.spark_jobs._writing.producer import Producer
-from odradek.spark_jobs._writing.sink import write_batches
+from odradek.spark_jobs.connector.kept_clients import clients
+from odradek.spark_jobs.connector.writing.producer import Producer
+from odradek.spark_jobs.connector.writing.sink import write_batches
+from odradek.spark_jobs.options.write import WriteOptions
 from tests.spark.topics import make_topic, stored_batches
 
 

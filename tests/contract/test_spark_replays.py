@@ -5,7 +5,7 @@ import json
 import pytest
 
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
-from odradek.spark_jobs._writing.effectively_once import BATCH_ID, ReplayError
+from odradek.spark_jobs.connector.writing.effectively_once import BATCH_ID, ReplayError
 from tests.contract.test_spark_aborts import assert_seen, drivers, query  # noqa: F401
 from tests.contract.test_spark_sink import Query
 

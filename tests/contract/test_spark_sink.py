@@ -13,11 +13,11 @@ from confluent_kafka import Consumer, TopicPartition
 
 from odradek.client.transaction import Transaction, TransactionFencedError
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.spark_jobs._settings.write_options import WriteOptions
-from odradek.spark_jobs._writing import effectively_once as once
-from odradek.spark_jobs._writing.effectively_once import Place, Prepared, ReplayError
-from odradek.spark_jobs._writing.markers import Marker, read_markers, write_down
-from odradek.spark_jobs._writing.sink import Written, write_once
+from odradek.spark_jobs.connector.writing import effectively_once as once
+from odradek.spark_jobs.connector.writing.effectively_once import Place, Prepared, ReplayError
+from odradek.spark_jobs.connector.writing.markers import Marker, read_markers, write_down
+from odradek.spark_jobs.connector.writing.sink import Written, write_once
+from odradek.spark_jobs.options.write import WriteOptions
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.until_end import until_end
 

@@ -15,8 +15,8 @@ import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient
 
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import Connection, ConnectionFailed, SocketWrapper
 from odradek.network.protocol.errors import ProtocolError

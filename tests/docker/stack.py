@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from tests.docker.engine import JAVA_TAG, Engine, compose_command
 from tests.support.cluster import ROOT, python_environment
 from tests.support.replication import IdempotentLoad, Reader
@@ -92,7 +92,7 @@ class Stack:
             [
                 sys.executable,
                 "-m",
-                "odradek.cli.wait",
+                "odradek.cli.cluster.wait",
                 "--brokers",
                 str(brokers),
                 "--bootstrap-server",
@@ -117,7 +117,7 @@ class Stack:
         self.compose("build", *SERVICES)
         files = [item for name in self.files for item in ("-f", str(ROOT / "docker" / name))]
         with _environment(self.engine, {**self.variables, **python_environment()}):
-            rolling = [sys.executable, "-m", "odradek.cli.rolling", "-b", self.bootstrap, *options]
+            rolling = [sys.executable, "-m", "odradek.cli.cluster.rolling", "-b", self.bootstrap, *options]
             self.engine.run(*rolling, "--", *compose_command(), *files)
 
     def inspect(self, service: str) -> dict[str, Any]:

@@ -17,8 +17,8 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
 from odradek import Cluster
+from odradek.dev.children.child import free_ports, is_listening
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports, is_listening
 from tests.docker.engine import BASE_TAG, JAVA_TAG, Engine
 from tests.docker.including import Including
 from tests.docker.stack import SERVICES, Load, Stack, busy
@@ -81,7 +81,7 @@ def test_a_developers_project_includes_the_cluster(shop):
     [hint] = [line for line in shop.compose("logs").splitlines() if "loopback" in line]
     assert "broker-0:19092" in hint
 
-    benchmark = ("-m", "benchmarks.idle_compose", f"--project={shop.stack.project}", "--seconds=10", "--json")
+    benchmark = ("-m", "benchmarks.footprint.idle_compose", f"--project={shop.stack.project}", "--seconds=10", "--json")
     before = shop.compose("logs", "zookeeper")
     shares = json.loads(shop.stack.engine.run(sys.executable, *benchmark).stdout)
     assert all(shares[name] > 0 for name in (*SERVICES, "registry", "zookeeper", "total"))
@@ -144,7 +144,7 @@ def test_life_of_the_cluster(stack: Stack, spark_wheelhouse: Callable[[], None])
     assert sorted(shown.split()) == ["a", "b"]
 
     # The image: not root, nothing to be written but the volume and memory, and it says how it is.
-    native = "from odradek.log.records._summary import IS_NATIVE; print(IS_NATIVE)"
+    native = "from odradek.log.records.scan.summary import IS_NATIVE; print(IS_NATIVE)"
     assert stack.exec("broker-0", "python", "-c", native).strip() == "True"
     assert stack.exec("broker-0", "id", "-u").strip() == "10001"
     write = "for place in / /opt /etc /tmp /var/lib/odradek/data; do echo > $place/tried && echo $place; done; true"

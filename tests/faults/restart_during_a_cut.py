@@ -12,9 +12,9 @@ from pathlib import Path
 
 from confluent_kafka import OFFSET_STORED, Consumer, Producer, TopicPartition
 
-from benchmarks.lost_machine.faults import FAULTS
-from benchmarks.lost_machine.machines import MACHINES, Machines
-from odradek.client._topics import create_topic
+from benchmarks.failures.lost_machine.faults import FAULTS
+from benchmarks.failures.lost_machine.machines import MACHINES, Machines
+from odradek.client.admin.topics import create_topic
 from tests.campaign import isolation
 from tests.campaign.network import Network
 from tests.support.commands import run

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from odradek.dev.polling import wait_until
-from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.message import Request

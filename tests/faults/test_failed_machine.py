@@ -34,7 +34,7 @@ def suffer(tmp_path):
     def suffer(fault, *options):
         file = tmp_path / "result.json"
         arguments = ["--faults", fault, "--seconds", str(FAULT_S), "--json", file, "--keep", tmp_path, *options]
-        run_inside("benchmarks.lost_machine", *CLIENTS, *arguments)
+        run_inside("benchmarks.failures.lost_machine", *CLIENTS, *arguments)
         victim, _, isolated, expired, costs = json.loads(file.read_text())[fault]
         return SimpleNamespace(
             isolated=[each == victim for each in isolated],

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from odradek.broker.registration import MARGIN_MS
+from odradek.broker.cluster.registration import MARGIN_MS
 from odradek.dev.polling import wait_until
-from odradek.log._directory.life_note import NOTE_FILE
+from odradek.log.directory.life_note import NOTE_FILE
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster

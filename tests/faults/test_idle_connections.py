@@ -8,7 +8,7 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.fetch import FetchPartition

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from odradek.log.config import LogConfig
-from odradek.log.management._preallocations import Preallocations
+from odradek.log.management.preallocations import Preallocations
 from odradek.log.topic_partition import TopicPartition
 from tests.support.disks import small_file_system
 from tests.unit.log.harness import append, contents

@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Cluster
 from tests.support.proxy import Proxy
@@ -16,9 +16,9 @@ from tests.support.zookeeper import zookeeper_client
 
 TIMEOUT_MS = 3000
 BLOCKED_IN = {
-    "controller-event-thread": "odradek.controller.event_manager:Event.process",
-    "zk-connection-thread": "odradek.controller.zk.kazoo_connection:FailoverConnection._read_watch_event",
-    "zk-watch-thread": "odradek.controller.zk.handlers:HandlerTable.fire",
+    "controller-event-thread": "odradek.controller.events.manager:Event.process",
+    "zk-connection-thread": "odradek.controller.zk.kazoo.connection:FailoverConnection._read_watch_event",
+    "zk-watch-thread": "odradek.controller.zk.kazoo.handlers:HandlerTable.fire",
 }
 
 
@@ -65,7 +65,7 @@ def test_a_stuck_thread_is_reported_and_the_broker_still_stops_cleanly(new_clust
 
 
 def test_a_broker_that_is_stuck_while_it_starts_exits_on_sigterm(new_cluster, chroot, tmp_path):
-    (broker,) = new_cluster(chroot, "odradek.controller.zk.watches:Watches.add").brokers
+    (broker,) = new_cluster(chroot, "odradek.controller.zk.kazoo.watches:Watches.add").brokers
     trigger = tmp_path / "trigger"
     trigger.touch()
     broker.start()

@@ -13,8 +13,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import EmbeddedZooKeeper
+from odradek.dev.children.child import free_ports
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.fuzz.alone import Alone
 from tests.fuzz.broker_under_fire import UnderFire, under_fire
 from tests.fuzz.files import fuzz_files

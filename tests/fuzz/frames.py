@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
-from odradek.controller.replica_placement import MOST_PARTITIONS
+from odradek.controller.topics.placement import MOST_PARTITIONS
 from odradek.network.protocol.api import API, ApiKey
+from odradek.network.protocol.codec.primitives import encode_unsigned_varint
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_request_header, encode_request
 from odradek.network.protocol.message import Message
-from odradek.network.protocol.primitives import encode_unsigned_varint
 from tests.fuzz.values import message
 from tests.support.paths import GOLDEN
 

@@ -8,7 +8,7 @@ import zlib
 
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.checksum import crc32c
-from odradek.log.records.compression import Codec, compress
+from odradek.log.records.compression.codecs import Codec, compress
 from odradek.log.records.old_formats import encode_message, encode_wrapper
 from odradek.log.records.record import Record
 from tests.support.batches import build_batch

@@ -10,8 +10,8 @@ import sys
 import traceback
 from importlib.util import module_from_spec, spec_from_file_location
 
-from odradek.broker.requests._produce.wire import split_in_python
-from odradek.log.records import _python_scan, _python_walk
+from odradek.broker.requests.produce.wire import split_in_python
+from odradek.log.records.scan import python_scan, python_walk
 from tests.support.bulk_twins import compare_bulk
 from tests.support.record_bytes import scanned, verdict
 
@@ -36,9 +36,9 @@ def main(module_path, fuzzer_path, *options):
                 # libFuzzer allocates exactly the input, while `bytes` has a spare byte that would hide an overread.
                 exact = (ctypes.c_char * size).from_address(address)
                 found = verdict(native.summarize, exact, data[0], 1, size)
-                expected = verdict(_python_walk.summarize, data, data[0], 1, size)
+                expected = verdict(python_walk.summarize, data, data[0], 1, size)
                 assert found == expected, f"C: {found}, Python: {expected}"
-                found, expected = scanned(native.scan, exact, size, 0), scanned(_python_scan.scan, data, size, 0)
+                found, expected = scanned(native.scan, exact, size, 0), scanned(python_scan.scan, data, size, 0)
                 assert found == expected, f"C: {found}, Python: {expected}"
                 compare_bulk(native, exact, data)
                 native.follow(exact, data[0] % 8, 2**63, int.from_bytes(data[:8]), 2**63, -1)

@@ -14,14 +14,14 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from odradek.broker.groups.records import keys, loader
-from odradek.broker.transactions import records as transactions
-from odradek.controller.zk.embedded import acls, owners, snapshots, transaction_codec
-from odradek.controller.zk.embedded.frames import StoreError, frame, read_frames
-from odradek.controller.zk.embedded.machine import Limits, Machine
-from odradek.controller.zk.embedded.records import Acl
-from odradek.controller.zk.embedded.sessions import Sessions
-from odradek.controller.zk.embedded.transactions import (
+from odradek.broker.coordinators.groups import loader
+from odradek.broker.coordinators.groups.records import keys
+from odradek.broker.coordinators.transactions import records as transactions
+from odradek.controller.zk.embedded.protocol.records import Acl
+from odradek.controller.zk.embedded.state import acls, owners
+from odradek.controller.zk.embedded.state.machine import Limits, Machine
+from odradek.controller.zk.embedded.state.sessions import Sessions
+from odradek.controller.zk.embedded.state.transactions import (
     Change,
     CheckTxn,
     CloseSessionTxn,
@@ -34,6 +34,8 @@ from odradek.controller.zk.embedded.transactions import (
     SetDataTxn,
     Transaction,
 )
+from odradek.controller.zk.embedded.storage import snapshots, transaction_codec
+from odradek.controller.zk.embedded.storage.frames import StoreError, frame, read_frames
 from odradek.log.errors import LogError
 from odradek.log.files.checkpoint import (
     CLEANER_CHECKPOINT,
@@ -43,15 +45,15 @@ from odradek.log.files.checkpoint import (
     OffsetCheckpoint,
 )
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
-from odradek.log.files.offset_index import OffsetIndex
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
-from odradek.log.files.time_index import TimeIndex
-from odradek.log.files.txn_index import TransactionIndex
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, LeaderEpochCache, leader_epoch_checkpoint
-from odradek.log.producers.producer_snapshot import read_snapshot
-from odradek.log.producers.producer_state import ProducerStateManager
+from odradek.log.producers.snapshot import read_snapshot
+from odradek.log.producers.state import ProducerStateManager
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import Record
+from odradek.log.segments.offset_index import OffsetIndex
+from odradek.log.segments.time_index import TimeIndex
+from odradek.log.segments.txn_index import TransactionIndex
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.message import StoredPayload

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from odradek.dev.polling import wait_until
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.alter_partition_reassignments import (

@@ -7,10 +7,10 @@ import random
 from collections.abc import Callable
 from typing import Any
 
-from odradek.broker.security.acl_store import read_extended_notification, read_literal_notification
-from odradek.broker.security.acls import decode_entries
-from odradek.broker.security.tokens.token import decode as decode_token
-from odradek.controller.zk import payloads
+from odradek.broker.security.acl.bindings import decode_entries
+from odradek.broker.security.acl.store import read_extended_notification, read_literal_notification
+from odradek.broker.security.token import decode as decode_token
+from odradek.controller.zk.znodes import payloads
 from odradek.network.sasl.scram_credential import ScramCredential
 
 _TOPIC = {

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.config.broker_keys import BROKER_KEYS
-from odradek.broker.config.client_metrics_keys import CLIENT_METRICS_KEYS
-from odradek.broker.config.group_keys import GROUP_KEYS
-from odradek.broker.config.topic_keys import TOPIC_KEYS
+from odradek.broker.config.group_config import GROUP_KEYS
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.client_metrics import CLIENT_METRICS_KEYS
+from odradek.broker.config.keys.topic import TOPIC_KEYS
 from odradek.cli.main import odradek
-from odradek.spark_jobs.option_table import TABLE, Taken
+from odradek.spark_jobs.options.checks import TABLE, Taken
 from tests.support import metrics_page
 from tests.support.house import PACKAGES
 from tests.support.paths import ROOT

@@ -10,7 +10,7 @@ from tests.support.fetched import extract
 from tests.support.native_walk import MODULE, require_compiler
 
 WALK = """
-from odradek.log.records._summary import IS_NATIVE, summarize
+from odradek.log.records.scan.summary import IS_NATIVE, summarize
 print(IS_NATIVE, type(summarize).__name__, summarize(bytes.fromhex("0c000400010100"), 1, 0, 7))
 """
 IN_C = "True builtin_function_or_method (2, 2, True, True)"

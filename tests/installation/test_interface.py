@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from tests.installation.interface import TRIED, current, listed
 from tests.support.cluster import HOST
 

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from odradek import Cluster
-from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.network.version import VERSION
 from tests.installation.environments import Environment, write
 from tests.installation.interface import documented_imports, listed

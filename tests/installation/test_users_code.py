@@ -15,7 +15,7 @@ def test_an_installed_package_survives_install_and_uninstall(environment, requir
     environment.install(users_project(tmp_path / "shop"))
     before = {path: path.read_bytes() for path in environment.site_packages.rglob("*") if path.is_file()}
     environment.install(requirement)
-    assert environment.evaluate(f"import odradek.broker.server; {USERS_BROKER}") == "user 3"
+    assert environment.evaluate(f"import odradek.broker.server.broker_server; {USERS_BROKER}") == "user 3"
     environment.pip("uninstall", "--yes", "odradek")
     assert environment.evaluate(USERS_BROKER) == "user 3"
     assert {path: path.read_bytes() for path in before} == before

@@ -10,7 +10,7 @@ import pytest
 import yaml
 from markdown.extensions.toc import slugify
 
-from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from odradek.log.files._processes import process_directory
+from odradek.log.directory.processes import process_directory
 from odradek.log.management.log_dir import LogDir
 from tests.operations.hosts import UNIT
 from tests.support.cluster import HOST

@@ -15,9 +15,9 @@ import pytest
 import yaml
 from confluent_kafka import Consumer, KafkaError, Producer
 
-from odradek.client.share_offsets import set_start_offsets
+from odradek.client.groups.share_offsets import set_start_offsets
+from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ManagedProcess, free_ports
 from odradek.log.topic_partition import TopicPartition
 from tests.support.cluster import CLOCK, ROOT, Cluster, running_cluster
 from tests.support.kafka4 import KAFKA4

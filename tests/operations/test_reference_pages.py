@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from odradek.dev.children.child import free_ports, is_listening
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports, is_listening
 from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment, running_cluster
 from tests.support.dev_command import Command
 

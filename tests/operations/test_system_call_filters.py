@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from benchmarks.targets import children
-from odradek.dev.processes import ManagedProcess, free_ports, is_listening
+from benchmarks.method.targets import children
+from odradek.dev.children.child import ManagedProcess, free_ports, is_listening
 from odradek.network.protocol.errors import ErrorCode
 from tests.operations.hosts import UNIT
 from tests.support import seccomp, wire
@@ -115,7 +115,7 @@ def test_helper_processes_zookeeper_and_commands_need_no_other_call(tmp_path, na
         odradek("log", "verify", str(broker.log_dirs[0]))
         assert "last" in odradek("log", "dump", "--print-data-log", str(max(broker.replica(topic, 0).glob("*.log"))))
         assert zookeeper.stop(TIMEOUT_S) == 0
-        filtered.run("-m", "odradek.controller.zk.embedded.compaction", data[1])
+        filtered.run("-m", "odradek.controller.zk.embedded.storage.compaction", data[1])
         assert not re.search("ERROR|exited with status|converting in the broker", broker.log_file.read_text())
 
 

@@ -11,8 +11,8 @@ import types
 from collections.abc import Iterator
 from pathlib import Path
 
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import EmbeddedZooKeeper, ZooKeeperServer
+from odradek.dev.children.child import free_ports
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper, ZooKeeperServer
 from odradek.timer.clock import SystemClock
 from tests.support.zookeeper_servers import ZooKeeperKind, zookeeper_server
 

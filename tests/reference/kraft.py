@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.network.protocol.uuids import new_uuid, to_text
 from odradek.timer.chance import SystemChance
 from tests.reference import kafka

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from odradek.log.records.compression import Codec, compress, decompress
+from odradek.log.records.compression.codecs import Codec, compress, decompress
 from tests.reference import kafka
 from tests.support.codec_cases import CODEC_LEVELS, payloads
 

@@ -17,7 +17,7 @@ from confluent_kafka import TopicPartition as ClientPartition
 from odradek.log.config import LogConfig
 from odradek.log.files.meta_properties import read_meta_properties
 from odradek.log.management.manager import LogManager
-from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import Record, iter_records
 from odradek.log.topic_partition import TopicPartition

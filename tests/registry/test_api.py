@@ -13,15 +13,15 @@ from aiohttp.test_utils import RawTestServer
 from aiohttp.test_utils import TestClient as Client
 from yarl import URL
 
-from odradek._registry.access import Caller
-from odradek._registry.api import Api
-from odradek._registry.comparisons import Comparisons
-from odradek._registry.errors import Code, RestError
-from odradek._registry.formats import operations
-from odradek._registry.metrics import Metrics
-from odradek._registry.state import State
-from odradek._registry.web import Front
-from odradek._registry.writes import Writes
+from odradek.registry.access import Caller
+from odradek.registry.comparisons import Comparisons
+from odradek.registry.errors import Code, RestError
+from odradek.registry.formats import operations
+from odradek.registry.rest.api import Api
+from odradek.registry.rest.metrics import Metrics
+from odradek.registry.rest.web import Front
+from odradek.registry.rest.writes import Writes
+from odradek.registry.state import State
 from tests.support.registry import Reply, Rest, avro
 
 

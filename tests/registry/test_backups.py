@@ -6,15 +6,15 @@ import pytest
 
 import odradek
 from odradek.network.client.group_offsets import commit_offsets
-from odradek.schemas._admin import RegistryAdmin
 from odradek.schemas.errors import RegistryError
-from odradek.spark_jobs._settings.connection import open_cluster
-from odradek.spark_jobs._settings.options import ReadOptions
-from odradek.spark_jobs.backup.catalog import Commit, surveyed
-from odradek.spark_jobs.backup.groups import Group, set_positions
-from odradek.spark_jobs.backup.schemas import Schemas, import_schemas
-from odradek.spark_jobs.backup.settings import apply_settings
-from odradek.spark_jobs.cluster import ClusterMetadata
+from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.jobs.backup.catalog import Commit, surveyed
+from odradek.spark_jobs.jobs.backup.groups import Group, set_positions
+from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
+from odradek.spark_jobs.jobs.backup.settings import apply_settings
+from odradek.spark_jobs.options.connection import open_cluster
+from odradek.spark_jobs.options.read import ReadOptions
 from odradek.timer.clock import SystemClock
 
 MONEY = {"schema": '{"type":"record","name":"Money","fields":[{"name":"cents","type":"long"}]}'}

@@ -14,9 +14,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek._registry.fence import transactional_id
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR
+from odradek.registry.fence import transactional_id
 from tests.support.polling import eventually
 from tests.support.registry import Registry, Rest, avro
 

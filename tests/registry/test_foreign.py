@@ -7,16 +7,16 @@ import json
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from odradek._registry import api as routes
-from odradek._registry.formats.protobuf_schema import ProtobufSchema
-from odradek._registry.formats.values import Parsed
-from odradek.cli._schemas.schema_files import read_schema
+from odradek.cli.schemas.files import read_schema
 from odradek.client.errors import CommandError
-from odradek.schemas._admin import RegistryAdmin
-from odradek.schemas._copy import Report, carry_out, plan_copy
+from odradek.registry.formats.protobuf_schema import ProtobufSchema
+from odradek.registry.formats.values import Parsed
+from odradek.registry.rest import api as routes
 from odradek.schemas.errors import RegistryError
-from odradek.schemas.protobuf import compile_schema, messages_by_path
-from odradek.schemas.registry import Schema
+from odradek.schemas.protobuf.schema import compile_schema, messages_by_path
+from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.schemas.registry.client import Schema
+from odradek.schemas.registry.copying import Report, carry_out, plan_copy
 from tests.registry.test_api import InProcess, referring
 from tests.registry.topics import encoded
 from tests.support.registry import avro

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek._registry import access
-from odradek._registry.errors import RestError
 from odradek.network.client.connection import AuthenticationFailed
+from odradek.registry import access
+from odradek.registry.errors import RestError
 from odradek.timer.clock import ManualClock
 
 

@@ -11,7 +11,7 @@ from urllib.parse import quote, urlsplit
 
 import pytest
 
-from odradek._registry.web import MAX_PENDING
+from odradek.registry.rest.web import MAX_PENDING
 from tests.support.registry import avro
 
 REQUIRED = {"name": "required", "type": "int"}

@@ -6,8 +6,8 @@ from unittest import mock
 
 import pytest
 
-from odradek.schemas import _admin
-from odradek.schemas._admin import RefusedError, RegistryAdmin
+from odradek.schemas.registry import admin as _admin
+from odradek.schemas.registry.admin import RefusedError, RegistryAdmin
 from tests.registry.topics import fill
 from tests.site.test_start import run as shell
 from tests.support.commands import run

@@ -5,10 +5,10 @@ import random
 
 import pytest
 
-from odradek._registry import rules, settings
-from odradek._registry.errors import RestError
-from odradek._registry.records import Key, Reference, Schema
-from odradek._registry.state import State
+from odradek.registry import rules, settings
+from odradek.registry.errors import RestError
+from odradek.registry.records import Key, Reference, Schema
+from odradek.registry.state import State
 from tests import sized
 from tests.registry.topics import CONFLUENT, EXPECTED, KARAPACE, REDPANDA, encoded
 

@@ -9,15 +9,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek._registry.errors import RestError
-from odradek._registry.fence import FAILURES, Epoch
-from odradek._registry.records import Record, Writer
-from odradek._registry.settings import Change
-from odradek._registry.store import Store
-from odradek._registry.topic import SchemasTopic
-from odradek.client._configs import TOPIC_RESOURCE, alter_configs
-from odradek.dev.processes import free_ports
+from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs
+from odradek.dev.children.child import free_ports
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
+from odradek.registry.errors import RestError
+from odradek.registry.fence import FAILURES, Epoch
+from odradek.registry.records import Record, Writer
+from odradek.registry.settings import Change
+from odradek.registry.store import Store
+from odradek.registry.topic import SchemasTopic
 from tests.registry.topics import REDPANDA, fill
 from tests.support.commands import run
 from tests.support.polling import eventually
@@ -46,7 +46,7 @@ def test_an_unsafe_topic_is_refused(cluster, topic, make_registry, policy, parti
 
 
 def test_writes_are_refused_while_the_cleanup_policy_is_unsafe(cluster, topic, monkeypatch):
-    monkeypatch.setattr("odradek._registry.store.POLICY_INTERVAL_S", 0.05)
+    monkeypatch.setattr("odradek.registry.store.POLICY_INTERVAL_S", 0.05)
 
     async def write(store):
         try:
@@ -160,7 +160,7 @@ def test_a_port_in_use_is_one_line(cluster):
 def test_brokers_and_commands_do_not_import_the_http_server():
     code = """if True:
         import importlib, sys
-        import odradek.broker.server
+        import odradek.broker.server.broker_server
         from odradek.cli.main import COMMANDS
         for module, _ in COMMANDS.values():
             importlib.import_module(module)

@@ -6,9 +6,9 @@ Subject a has the ids 1 and 2, b is soft-deleted with id 3, and c had id 4 and i
 import contextlib
 import json
 
-from odradek.client._outgoing import Batch
-from odradek.client._producer import Producer, ProducerSettings
-from odradek.client._topics import create_topic
+from odradek.client.admin.topics import create_topic
+from odradek.client.outgoing import Batch
+from odradek.client.producer import Producer, ProducerSettings
 
 EXPECTED = {("a", 1): (1, False), ("a", 2): (2, False), ("b", 1): (3, True)}
 

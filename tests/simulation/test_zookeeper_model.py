@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.ops import (
     Check,
     Code,

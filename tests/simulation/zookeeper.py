@@ -12,12 +12,13 @@ from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
 from odradek.controller.zk import ops
-from odradek.controller.zk.embedded import acls, codes, records
-from odradek.controller.zk.embedded.machine import Effects, Machine, Moment
-from odradek.controller.zk.embedded.sessions import Sessions
-from odradek.controller.zk.embedded.state import Connection
-from odradek.controller.zk.embedded.tree import Node, Tree
-from odradek.controller.zk.handlers import Change, HandlerTable
+from odradek.controller.zk.embedded.protocol import codes, records
+from odradek.controller.zk.embedded.state import acls
+from odradek.controller.zk.embedded.state.machine import Effects, Machine, Moment
+from odradek.controller.zk.embedded.state.server_state import Connection
+from odradek.controller.zk.embedded.state.sessions import Sessions
+from odradek.controller.zk.embedded.state.tree import Node, Tree
+from odradek.controller.zk.kazoo.handlers import Change, HandlerTable
 from odradek.controller.zk.ops import (
     Check,
     Code,

@@ -16,7 +16,7 @@ from odradek.broker import api
 from odradek.broker.config import reference_page as configuration
 from odradek.broker.requests.registry import HANDLERS
 from odradek.cli import reference_page as commands
-from odradek.spark_jobs import option_table
+from odradek.spark_jobs.options import checks
 from tests.changed import LONG_SUITES
 from tests.site import headline, page_index, plain_pictures, state_pictures
 from tests.support.paths import ROOT
@@ -208,7 +208,7 @@ WRITTEN: dict[str, Callable[[], str]] = {
     "docs/reference/commands.md": commands.page,
     "docs/reference/configuration.md": configuration.page,
     "docs/reference/python.md": python_page,
-    "docs/reference/spark-options.md": option_table.markdown,
+    "docs/reference/spark-options.md": checks.markdown,
     **{f"docs/images/{name}": draw for name, draw in (state_pictures.PICTURES | plain_pictures.PICTURES).items()},
 }
 

@@ -18,7 +18,7 @@ def request() -> str:
     api = d.box(Box(820, 180, 160, 46, ("broker/api", "one file a request"), is_accent=True))
     log = d.box(Box(820, 285, 100, 36, ("log",)))
     waiting = d.box(Box(570, 250, 160, 46, ("purgatory", "until done or due")))
-    turns = d.box(Box(290, 285, 170, 46, ("broker/turns", "request groups"), is_accent=True))
+    turns = d.box(Box(290, 285, 170, 46, ("broker/requests", "request groups"), is_accent=True))
     d.arrow(clients, acceptor, ("connect",))
     d.arrow(acceptor, processor)
     d.arrow(clients, processor, (), bend=-14)

@@ -9,12 +9,12 @@ from collections.abc import Iterable, Mapping
 from enum import Enum
 from typing import TypeVar
 
-from odradek.broker.groups.classic.states import TABLE as GROUP_TABLE
-from odradek.broker.groups.classic.states import Event, GroupState
+from odradek.broker.coordinators.groups.classic.states import TABLE as GROUP_TABLE
+from odradek.broker.coordinators.groups.classic.states import Event, GroupState
+from odradek.broker.coordinators.transactions.state import VALID_PREVIOUS, TransactionState
 from odradek.broker.replication.isr.machine import TABLE as ISR_TABLE
 from odradek.broker.replication.isr.machine import IsrEvent
 from odradek.broker.replication.isr.state import IsrPhase
-from odradek.broker.transactions.state import VALID_PREVIOUS, TransactionState
 from odradek.controller.states import PARTITION_TABLE, REPLICA_TABLE, PartitionStatus, ReplicaStatus
 from tests.site.svg import Box, Drawing
 
@@ -124,7 +124,7 @@ def isr() -> str:
 
 
 def groups() -> str:
-    """`broker/groups/classic/states.py`, without the ends in DEAD."""
+    """`broker/coordinators/groups/classic/states.py`, without the ends in DEAD."""
     s, e = GroupState, Event
     rows = [(state, event, after) for state, row in GROUP_TABLE.items() for event, (_, after) in row.items()]
     edges = {
@@ -142,7 +142,7 @@ def groups() -> str:
 
 
 def transactions() -> str:
-    """`VALID_PREVIOUS` of `broker/transactions/state.py`, without the ends in DEAD."""
+    """`VALID_PREVIOUS` of `broker/coordinators/transactions/state.py`, without the ends in DEAD."""
     s = TransactionState
     edges: dict[tuple[TransactionState, TransactionState], tuple[str, ...]] = {}
     notes: dict[TransactionState, tuple[str, ...]] = {}

@@ -6,7 +6,7 @@ import csv
 from collections.abc import Sequence
 from pathlib import Path
 
-from benchmarks.charts import panels_chart
+from benchmarks.method.charts import panels_chart
 from tests.soak.slope import SETTLING, climbs, trend
 
 ALLOWED = {

@@ -10,9 +10,9 @@ import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
-from odradek.dev.java import find_java
+from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.zookeeper.java import find_java
 from tests.reference.kafka import cache_folder
 from tests.support.cluster import CLOCK, HOST
 from tests.support.fetched import extract, fetched_once

@@ -27,8 +27,8 @@ def spark(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 def local_session(warehouse, tasks=2, has_connector=True):
     from pyspark.sql import SparkSession
 
-    from odradek.spark_jobs.package import python_with_folder
     from odradek.spark_jobs.source import register
+    from odradek.spark_jobs.workers.package import python_with_folder
 
     os.environ.update(python_environment())
     # From its zip, each worker would compile PySpark again, and Spark gives a worker only 10 s to start.

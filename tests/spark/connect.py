@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pyspark
 
+from odradek.dev.children.child import ManagedProcess, free_ports, is_listening
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ManagedProcess, free_ports, is_listening
-from odradek.spark_jobs.package import python_with_folder
+from odradek.spark_jobs.workers.package import python_with_folder
 from tests.spark.standalone import SMALL_JVM
 from tests.support.cluster import CLOCK, HOST, python_environment
 

@@ -17,8 +17,8 @@ from pyspark.sql import functions as f
 
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.spark_jobs.lag import LagListener, described
-from odradek.spark_jobs.package import python_with_folder
 from odradek.spark_jobs.source import register
+from odradek.spark_jobs.workers.package import python_with_folder
 from tests.spark.standalone import SMALL_JVM
 from tests.spark.topics import open_on
 from tests.support.cluster import CLOCK

@@ -16,9 +16,9 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewPartitions
 from pyspark.sql import SparkSession
 
-from odradek.spark_jobs.compat import HAS_ADMISSION_CONTROL
-from odradek.spark_jobs.package import python_with_folder
 from odradek.spark_jobs.source import register
+from odradek.spark_jobs.spark_versions import HAS_ADMISSION_CONTROL
+from odradek.spark_jobs.workers.package import python_with_folder
 from tests.spark import connector
 from tests.spark.standalone import SMALL_JVM
 from tests.spark.topics import remove_from_checkpoint

@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from odradek.spark_jobs.package import python_with_folder
+from odradek.spark_jobs.workers.package import python_with_folder
 from tests.spark.standalone import INSTALLED, SMALL_JVM
 from tests.support.cluster import python_environment
 from tests.support.polling import eventually

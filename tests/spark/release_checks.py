@@ -10,9 +10,9 @@ from pathlib import Path
 import pyspark
 from pyspark.sql import SparkSession
 
-from odradek.spark_jobs.package import python_with_folder
 from odradek.spark_jobs.schemas import from_schema_registry
 from odradek.spark_jobs.source import register
+from odradek.spark_jobs.workers.package import python_with_folder
 from tests.spark.standalone import SMALL_JVM
 from tests.spark.topics import remove_from_checkpoint
 

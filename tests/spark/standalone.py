@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pyspark
 
+from odradek.dev.children.child import ManagedProcess, free_ports, is_listening
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ManagedProcess, free_ports, is_listening
 from tests.support.cluster import CLOCK, HOST
 
 INSTALLED = Path(pyspark.__file__).parent

@@ -12,8 +12,8 @@ import pytest
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from pyarrow.fs import FileSelector
 
-from odradek.spark_jobs.tables.download import local_jar
-from odradek.spark_jobs.tables.jars import DELTA_SETTINGS, Installation, format_jars, s3_jars
+from odradek.spark_jobs.tables.jars.download import local_jar
+from odradek.spark_jobs.tables.jars.selection import DELTA_SETTINGS, Installation, format_jars, s3_jars
 from tests.spark.apicurio import apicurio
 from tests.spark.connect import running_connect
 from tests.spark.s3 import BUCKET, REGION, s3_server

@@ -142,7 +142,7 @@ STEPS = ("note", "letters", "commit")
 
 @contextlib.contextmanager
 def _crashing(step, is_kill=False):
-    from odradek.spark_jobs.tables import writer
+    from odradek.spark_jobs.tables.writing import writer
 
     def crash(*_):
         if is_kill:
@@ -171,7 +171,8 @@ MOMENTS = ("decoded", "lettered", "committing")
 @contextlib.contextmanager
 def _interrupting(moment, other):
     """The moment "committing" is after the job's last look at the table, and "lettering" after that at its letters."""
-    from odradek.spark_jobs.tables import _letters, formats, writer
+    from odradek.spark_jobs.tables.formats import table as formats
+    from odradek.spark_jobs.tables.writing import dead_letters, writer
 
     waiting = [other]
 
@@ -195,7 +196,7 @@ def _interrupting(moment, other):
         else:
             places = {
                 "decoded": (writer, "decode_batch"),
-                "lettering": (_letters.DeadLetterTopic, "_make_room"),
+                "lettering": (dead_letters.DeadLetterTopic, "_make_room"),
                 "lettered": (writer.BatchWriter, "_write_letters"),
             }
             stack.enter_context(at(*places[moment], is_after=True))

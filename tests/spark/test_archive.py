@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner
 
 from odradek.dev.polling import wait_until
-from odradek.spark_jobs._driver.session import Files
+from odradek.spark_jobs.driver.session import Files
 from odradek.spark_jobs.jobs import archive as archive_job
 from odradek.spark_jobs.jobs import restore as restore_job
 from odradek.spark_jobs.jobs.archive import Archive

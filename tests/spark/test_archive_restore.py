@@ -8,9 +8,9 @@ from click.testing import CliRunner
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
 
-from odradek.spark_jobs._driver import batches
+from odradek.spark_jobs.driver import batches
 from odradek.spark_jobs.jobs import archive, restore
-from odradek.spark_jobs.tables.delta import COLUMNS
+from odradek.spark_jobs.tables.formats.delta import COLUMNS
 from tests.spark.topics import fill, make_topic, reader
 
 INFERENCE = "spark.sql.sources.partitionColumnTypeInference.enabled"

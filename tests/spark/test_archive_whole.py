@@ -9,15 +9,15 @@ from click.testing import CliRunner
 from confluent_kafka import Consumer, Producer
 
 import odradek
-from odradek.schemas._admin import RegistryAdmin
-from odradek.schemas._identity import HEADER_NAMES
 from odradek.schemas.framing import frame_head
-from odradek.spark_jobs._driver import batches
-from odradek.spark_jobs._driver.session import Files
-from odradek.spark_jobs.backup import keeper
-from odradek.spark_jobs.backup.catalog import read_catalog
-from odradek.spark_jobs.backup.schema_ids import named_in
+from odradek.schemas.identity import HEADER_NAMES
+from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.spark_jobs.driver import batches
+from odradek.spark_jobs.driver.session import Files
 from odradek.spark_jobs.jobs import archive, restore
+from odradek.spark_jobs.jobs.backup import keeper
+from odradek.spark_jobs.jobs.backup.catalog import read_catalog
+from odradek.spark_jobs.jobs.backup.schema_ids import named_in
 from tests.spark.test_archive import archived, source
 from tests.spark.test_archive_restore import invoke
 from tests.spark.test_mirror import commit, committed, topic_config

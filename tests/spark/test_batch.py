@@ -10,7 +10,7 @@ import pytest
 from odradek.network.client import connection_pool
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.api import ApiKey
-from odradek.spark_jobs._reading.batch import OdradekReader
+from odradek.spark_jobs.connector.reading.batch import OdradekReader
 from tests.spark.topics import fill, in_order, make_topic, reader
 from tests.support.cluster import Cluster
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.spark_jobs.tables._batches import own_session
-from odradek.spark_jobs.tables._upsert import detached
+from odradek.spark_jobs.tables.formats.upsert import detached
+from odradek.spark_jobs.tables.writing.run import own_session
 from tests.spark.connect import connected, running_connect
 from tests.spark.test_effectively_once import ONCE, seen
 from tests.spark.test_stream import stream

@@ -22,7 +22,7 @@ import json, shutil, sys
 from tests.spark.table_driver import SMALL
 from tests.spark.topics import fill
 from odradek.spark_jobs.jobs import archive, restore
-from odradek.spark_jobs._driver.session import Launch
+from odradek.spark_jobs.driver.session import Launch
 from odradek.spark_jobs.tables.sql import execute, quoted
 
 bootstrap, topic, copy, path = sys.argv[1:]

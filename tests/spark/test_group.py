@@ -8,7 +8,7 @@ from typing import Any
 from click.testing import CliRunner
 from confluent_kafka import Consumer, TopicPartition
 
-from odradek.cli._groups.groups import command as groups_command
+from odradek.cli.admin.groups import command as groups_command
 from odradek.dev.polling import wait_until
 from odradek.spark_jobs.lag import LagListener, described
 from odradek.spark_jobs.lag_metrics import prometheus_text

@@ -8,7 +8,7 @@ from typing import Any
 
 from click.testing import CliRunner
 
-from odradek.spark_jobs._pyspark.jvm_log import mute
+from odradek.spark_jobs.connector.patches.jvm_log import mute
 from odradek.spark_jobs.jobs import reassignment_plan, segment_audit, sizing, topic_report
 from tests.spark.topics import fill, make_topic
 from tests.support.cluster import Cluster

@@ -15,7 +15,7 @@ from tests.support.platforms import linux_only
 # Prints the addresses at which the JVM listens, as /proc has them.
 JOB = """
 import json, os, pathlib
-from odradek.spark_jobs._driver.session import Launch
+from odradek.spark_jobs.driver.session import Launch
 
 pid = Launch(None, ()).open("ports")._jvm.java.lang.ProcessHandle.current().pid()
 own = {os.path.realpath(each).rpartition("[")[2][:-1] for each in pathlib.Path(f"/proc/{pid}/fd").iterdir()}

@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import Producer
 from pyspark.sql.functions import expr
 
-from odradek.spark_jobs._pyspark.stream_start import check_streams_at_start
+from odradek.spark_jobs.connector.patches.stream_start import check_streams_at_start
 from tests.spark.test_stream import run_available_now, stream
 from tests.spark.topics import make_topic
 from tests.support.cluster import Cluster

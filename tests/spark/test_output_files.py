@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from odradek.spark_jobs.jobs import reassignment_plan, segment_audit, topic_report
-from odradek.spark_jobs.jobs.output_file import OutputFile
+from odradek.spark_jobs.jobs.reports.output_file import OutputFile
 from tests.spark.topics import fill, make_topic
 from tests.support.cluster import Cluster
 

@@ -16,8 +16,8 @@ AT = "2026-01-01T12:00:00+00:00"
 
 # Gives the program's session the jars and settings that the page names, from the tests' cache.
 SESSION = f"""
-from odradek.spark_jobs._driver.session import Launch
-from odradek.spark_jobs.tables.jars import with_jars
+from odradek.spark_jobs.driver.session import Launch
+from odradek.spark_jobs.tables.jars.selection import with_jars
 with_jars(Launch("local[1]", {tuple(map("=".join, SMALL.items()))}), "tables", "delta").open("own", short=True)
 """
 

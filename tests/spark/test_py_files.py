@@ -15,7 +15,7 @@ import pytest
 from click.testing import CliRunner
 
 from odradek.cli.spark import command as spark_command
-from odradek.spark_jobs.package import build_zip
+from odradek.spark_jobs.workers.package import build_zip
 from tests.spark.standalone import standalone
 from tests.spark.topics import fill, make_topic
 from tests.support.cluster import ROOT, Cluster

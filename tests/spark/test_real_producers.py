@@ -5,7 +5,7 @@ import re
 
 from confluent_kafka import Consumer, Producer
 
-from odradek.log.records.compression import codec_named
+from odradek.log.records.compression.codecs import codec_named
 from tests.reference import kafka
 from tests.spark.topics import make_topic, reader
 from tests.support.batches import iter_batches

@@ -11,7 +11,7 @@ import pytest
 from pyspark.errors import PythonException
 
 from odradek import Cluster
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from odradek.schemas.framing import frame_head
 from odradek.spark_jobs.schemas import from_schema_registry, to_schema_registry
 from tests.support.registry import avro, running_registry
@@ -21,7 +21,7 @@ def replace_workers(spark):
     """Spark gives tasks to its idle workers in turn, and replaces one whose task fails."""
 
     def fail_if_used(batches):
-        if "odradek.schemas.registry" in sys.modules:
+        if "odradek.schemas.registry.client" in sys.modules:
             raise RuntimeError("this worker may have cached schemas")
         return (pa.record_batch({"pid": [os.getpid()]}) for _ in batches)
 

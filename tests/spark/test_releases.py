@@ -66,7 +66,7 @@ def test_reads_writes_and_streams(cluster, tmp_path, series):
     [
         ["-c", "from odradek.spark_jobs.source import register"],
         ["-c", "import odradek.spark_jobs.segments"],
-        ["-c", "import odradek.spark_jobs.schemas.apply"],
+        ["-c", "import odradek.spark_jobs.schemas.decoding"],
         ["-m", "odradek", "spark", "topic-report", "--topics", "t", "--bootstrap-server", "127.0.0.1:1"],
     ],
     ids=["import", "segments", "typed", "job"],

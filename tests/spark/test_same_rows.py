@@ -89,8 +89,8 @@ def test_a_topic_that_is_recreated_with_more_records_is_data_loss(spark, cluster
 
 
 def test_a_task_does_not_read_a_topic_that_was_recreated_after_planning(three):
-    from odradek.spark_jobs._reading.stream import OdradekStreamReader
-    from odradek.spark_jobs.cluster import DataLossError
+    from odradek.spark_jobs.connector.cluster import DataLossError
+    from odradek.spark_jobs.connector.reading.stream import OdradekStreamReader
 
     topic = make_topic(three, 1)
     fill(three, topic, 10, 1)

@@ -21,9 +21,9 @@ from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from pyspark.sql import Observation
 
-from odradek.schemas.registry import PROTOBUF, HttpRegistry, Schema, UnknownSchemaError
+from odradek.schemas.registry.client import PROTOBUF, HttpRegistry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas import METRICS, from_schema_registry
-from odradek.spark_jobs.schemas.protobuf import _compile
+from odradek.spark_jobs.schemas.protobuf.decoder import _compile
 from tests.spark.apicurio import apicurio
 from tests.spark.topics import in_order, make_topic, reader
 from tests.support.cluster import Cluster
@@ -262,7 +262,7 @@ def test_every_column_type_arrives_alike_in_both_kinds_of_function(spark, tmp_pa
     values = f"array(x'0000000001{out.getvalue().hex()}', null, x'0000000001')"
     frame = spark.range(0, 3, 1, 1).selectExpr("id", f"{values}[id] value")
     decoded = from_schema_registry(frame, str(tmp_path), schema_id=1, mode="null")
-    monkeypatch.setattr("odradek.spark_jobs.compat.HAS_ARROW_FUNCTIONS", False)
+    monkeypatch.setattr("odradek.spark_jobs.spark_versions.HAS_ARROW_FUNCTIONS", False)
     mapped = from_schema_registry(frame, str(tmp_path), schema_id=1, mode="null")
     assert decoded.schema["value"] == mapped.schema["value"]
     rows = decoded.collect()

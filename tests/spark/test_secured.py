@@ -22,10 +22,10 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
-from odradek.spark_jobs._settings.write_options import WriteOptions
-from odradek.spark_jobs._writing.aborting import abort_write
-from odradek.spark_jobs._writing.effectively_once import Place
-from odradek.spark_jobs._writing.sink import write_once
+from odradek.spark_jobs.connector.writing.aborting import abort_write
+from odradek.spark_jobs.connector.writing.effectively_once import Place
+from odradek.spark_jobs.connector.writing.sink import write_once
+from odradek.spark_jobs.options.write import WriteOptions
 from tests.spark import connector
 from tests.spark.topics import in_order, open_on
 from tests.support.certificates import Authority

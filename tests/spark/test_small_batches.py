@@ -7,9 +7,9 @@ import sys
 import pytest
 from confluent_kafka import Producer
 
-from benchmarks.targets import children
-from odradek.spark_jobs._kept_clients import MAX_AGE_MS, KeptClients
-from odradek.spark_jobs._settings.connection import ClientSettings, client_security_of
+from benchmarks.method.targets import children
+from odradek.spark_jobs.connector.kept_clients import MAX_AGE_MS, KeptClients
+from odradek.spark_jobs.options.connection import ClientSettings, client_security_of
 from tests.spark.topics import fill, in_order, make_topic, reader
 from tests.support.cluster import CLOCK, ROOT
 
@@ -17,10 +17,10 @@ PACKED = {"odradek.records.per.task": "200"}
 NEW_WORKER = """
 import sys
 from pyspark import TaskContext
-from odradek.spark_jobs._loops import compiled
-from odradek.spark_jobs._settings.options import ReadOptions
-from odradek.spark_jobs._offsets.planning import Range
-from odradek.spark_jobs._reading.tasks import RangePartition, read_range
+from odradek.spark_jobs.records.loops import compiled
+from odradek.spark_jobs.options.read import ReadOptions
+from odradek.spark_jobs.connector.offsets.planning import Range
+from odradek.spark_jobs.connector.reading.tasks import RangePartition, read_range
 
 TaskContext._getOrCreate()
 given = {"kafka.bootstrap.servers": sys.argv[1], "subscribe": sys.argv[2], "includeHeaders": "true"}

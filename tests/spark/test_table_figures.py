@@ -101,7 +101,7 @@ def test_deletes_are_forgotten_only_when_neither_the_clock_nor_a_backlog_needs_t
 
 
 def remembered(spark, batch_day):
-    from odradek.spark_jobs.tables._deletes import _needed
+    from odradek.spark_jobs.tables.keys.deletes import _needed
 
     day, days = 86_400_000, {"old": (30, 40), "read lately": (30, 99), "recent": (95, 40)}
     rows = ", ".join(f"('t', '', '{name}', 0, {at * day}L, {read * day}L)" for name, (at, read) in days.items())

@@ -151,7 +151,7 @@ def test_a_rest_catalog(job, kind, cluster, tmp_path):
 
 def history(spark, path, options, arguments):
     """Runs in the driver. Returns the rows and the plan of a filter, or the error."""
-    from odradek.spark_jobs.cluster import DataLossError
+    from odradek.spark_jobs.connector.cluster import DataLossError
     from odradek.spark_jobs.history import read_history
 
     try:

@@ -47,9 +47,9 @@ def test_a_second_run_in_the_session_adds_a_column_while_the_first_recovers(job,
 
 def run_that_collides(spark, kind, path, source):
     """Runs in the driver: another run deletes the checkpoint while this one writes it."""
-    from odradek.spark_jobs._driver.session import Files
+    from odradek.spark_jobs.driver.session import Files
     from odradek.spark_jobs.jobs import table
-    from odradek.spark_jobs.tables import decoding
+    from odradek.spark_jobs.tables.columns import decoding
 
     move = Files.move
 
@@ -136,7 +136,9 @@ def test_a_topic_is_removed_from_the_job_and_added_again(job, kind, cluster, tmp
 def compactions_of_a_short_run(spark, kind, path, source):
     """Runs in the driver: a continuous job that compacts every two batches, and is stopped after its first."""
     from odradek.spark_jobs.jobs import table
-    from odradek.spark_jobs.tables import _batches, decoding, writer
+    from odradek.spark_jobs.tables.columns import decoding
+    from odradek.spark_jobs.tables.writing import run as _batches
+    from odradek.spark_jobs.tables.writing import writer
 
     with (
         mock.patch.object(writer, "COMPACT_EVERY_BATCHES", 2),

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.spark_jobs.package import build_zip
+from odradek.spark_jobs.workers.package import build_zip
 from tests.spark.histories.changes import change_history, play_changes
 from tests.spark.histories.generate import history
 from tests.spark.histories.run import play

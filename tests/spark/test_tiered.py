@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek.log._remote.layout import places
-from odradek.log._remote.manifest_format import load
-from odradek.spark_jobs._settings.options import ReadOptions
+from odradek.log.remote.manifest_format import load
+from odradek.log.remote.store.layout import places
+from odradek.spark_jobs.options.read import ReadOptions
 from tests.spark.s3 import ACCESS_KEY, BUCKET, REGION, SECRET_KEY, s3_server
 from tests.spark.topics import delete_records
 from tests.support import wire

@@ -16,10 +16,10 @@ from odradek.log.records.batch import (
     RecordBatch,
     peek,
 )
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import LegacyBatch, down_converted, iter_entries
 from odradek.log.records.record import BatchBuilder, Record
-from odradek.log.records.validation import scan_replicated
+from odradek.log.records.validation.appends import scan_replicated
 
 
 def build_batch(

@@ -4,9 +4,9 @@ import ctypes
 from array import array
 
 from odradek.log.errors import LogError
-from odradek.log.records import _python_bulk
 from odradek.log.records.checksum import crc32c
-from odradek.log.records.compression import decompress
+from odradek.log.records.compression.codecs import decompress
+from odradek.log.records.scan import python_bulk
 
 
 class Budget:
@@ -50,7 +50,7 @@ def _mapped(module, keys, slots, room, most):
 
 
 def _agree(native, run):
-    found, expected = run(native), run(_python_bulk)
+    found, expected = run(native), run(python_bulk)
     assert found == expected, f"C: {found}, Python: {expected}"
     return found
 

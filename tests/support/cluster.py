@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
-from odradek.dev._template.owner import TEMPLATE
-from odradek.dev.cluster import small_cluster_settings
+from odradek.dev.children.child import ODRADEK, LoggedServer, ManagedProcess, free_ports, is_listening
+from odradek.dev.children.template.owner import TEMPLATE
+from odradek.dev.cluster.brokers import small_cluster_settings
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ODRADEK, LoggedServer, ManagedProcess, free_ports, is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock

@@ -10,7 +10,7 @@ import pyarrow as pa
 import zstandard
 
 from odradek.log.records.checksum import crc32c
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import iter_records
 from tests import sized
 from tests.support.batches import iter_batches

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Partitions
-from odradek.broker.groups.consumer.config import ConsumerGroupConfig
-from odradek.broker.groups.consumer.group import ConsumerGroup
-from odradek.broker.groups.consumer.requests import HeartbeatRequest, HeartbeatResult
+from odradek.broker.coordinators.groups.assignment.assignors.spec import NO_PARTITIONS, Partitions
+from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig
+from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
+from odradek.broker.coordinators.groups.consumer.requests import HeartbeatRequest, HeartbeatResult
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from tests.support.groups import Answer, Coordinator
 from tests.support.internal_topic import MemoryTopic

@@ -6,9 +6,9 @@ import sys
 import tempfile
 
 from odradek.container import health
+from odradek.container.configuration.planning import make_plan
 from odradek.container.layout import ROOT_VARIABLE, Layout
-from odradek.container.planning import make_plan
-from odradek.dev.processes import STOP_TIMEOUT_S
+from odradek.dev.children.child import STOP_TIMEOUT_S
 from odradek.timer.clock import SystemClock
 from tests.support.cluster import python_environment
 from tests.support.paths import ROOT

@@ -8,10 +8,10 @@ import socket
 import sys
 from pathlib import Path
 
-from odradek.dev import parent
+from odradek.dev.children import parent
+from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ManagedProcess, free_ports
-from odradek.dev.zookeeper import java_command
+from odradek.dev.zookeeper.apache import java_command
 from tests.support.cluster import CLOCK, HOST, START_TIMEOUT_MS
 from tests.support.proxy import Proxy
 from tests.support.suspend import suspend

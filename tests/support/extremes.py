@@ -8,9 +8,9 @@ import uuid
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.honoured import NOT_HONOURED
-from odradek.broker.config.keys import ConfigError, ConfigType, UpdateMode, parse_value
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.definition import ConfigError, ConfigType, UpdateMode, parse_value
 from tests.support.polling import eventually
 
 LONG = str(2**63 - 1)

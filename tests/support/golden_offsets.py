@@ -5,7 +5,7 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
-from odradek.broker.coordinator.coordinator_log import Batch
+from odradek.broker.coordinators.coordinator_log import Batch
 from odradek.log.records.batch_reader import read_batches
 from tests.support.paths import GOLDEN
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Generic, TypeVar
 
-from odradek.broker.groups.classic.requests import (
+from odradek.broker.coordinators.groups.assignment.assignors.spec import Partitions, TopicIdPartition
+from odradek.broker.coordinators.groups.classic.requests import (
     HeartbeatRequest,
     JoinRequest,
     JoinResult,
@@ -12,13 +13,12 @@ from odradek.broker.groups.classic.requests import (
     SyncRequest,
     SyncResult,
 )
-from odradek.broker.groups.config import GroupConfig
-from odradek.broker.groups.consumer.assignors.spec import Partitions, TopicIdPartition
-from odradek.broker.groups.consumer.config import ConsumerGroupConfig
-from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
-from odradek.broker.groups.offsets.commits import Results
-from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
-from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
+from odradek.broker.coordinators.groups.config import GroupConfig
+from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig
+from odradek.broker.coordinators.groups.coordinator import GroupCoordinator, Surroundings
+from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.offsets.commits import Results
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.consumer_protocol_subscription import ConsumerProtocolSubscription

@@ -11,23 +11,24 @@ import sys
 from pathlib import Path
 from types import SimpleNamespace
 
-from odradek.broker.coordinator.internal_topic import read_batches
-from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
-from odradek.broker.groups.records import keys, loader, values
-from odradek.broker.share.persister import ShareKey
-from odradek.broker.share.state import records as share_records
-from odradek.broker.share.state.config import ShareCoordinatorConfig
-from odradek.broker.share.state.shard import Shard
-from odradek.broker.transactions import records as txn_records
-from odradek.broker.transactions.config import TransactionConfig
-from odradek.broker.transactions.state_manager import TransactionStateManager
+from odradek.broker.coordinators.groups import loader
+from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.records import keys, values
+from odradek.broker.coordinators.internal_topic import read_batches
+from odradek.broker.coordinators.share import records as share_records
+from odradek.broker.coordinators.share.config import ShareCoordinatorConfig
+from odradek.broker.coordinators.share.persister import ShareKey
+from odradek.broker.coordinators.share.shard import Shard
+from odradek.broker.coordinators.transactions import records as txn_records
+from odradek.broker.coordinators.transactions.config import TransactionConfig
+from odradek.broker.coordinators.transactions.state_manager import TransactionStateManager
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.config import LogConfig
-from odradek.log.management.loader import LoadOptions, open_log
-from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.records.old_formats import encode_message, encode_wrapper
 from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, Record, build_end_txn_marker
+from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.transaction_log_value import PartitionsSchema, TransactionLogValue
 from odradek.timer.chance import SeededChance

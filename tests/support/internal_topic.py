@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from odradek.broker.coordinator.coordinator_log import Batch
+from odradek.broker.coordinators.coordinator_log import Batch
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker, iter_records
 from odradek.network.protocol.errors import ErrorCode

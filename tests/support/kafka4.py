@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.dev.cluster import small_cluster_settings
+from odradek.dev.cluster.brokers import small_cluster_settings
 from tests.reference.kraft import running_kraft
 from tests.support.cluster import KAFKA4, running_cluster
 

@@ -4,8 +4,8 @@ import http.client
 import re
 from contextlib import closing
 
-from odradek.dev.cluster import small_cluster_settings
-from odradek.dev.processes import ODRADEK, ManagedProcess, free_ports, is_listening
+from odradek.dev.children.child import ODRADEK, ManagedProcess, free_ports, is_listening
+from odradek.dev.cluster.brokers import small_cluster_settings
 from tests.support.cluster import HOST, NO_SYNCS, SETTINGS, STOP_TIMEOUT_S
 from tests.support.polling import eventually
 

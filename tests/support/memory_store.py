@@ -15,7 +15,7 @@ import hashlib
 import threading
 from contextlib import suppress
 
-from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, names_of, names_of_prefix
+from odradek.log.remote.store.interface import Conflict, NotFound, Stored, StoreError, names_of, names_of_prefix
 
 
 def version_of(data):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from odradek.broker.groups.classic.requests import JoinResult
-from odradek.broker.groups.consumer.config import MigrationPolicy
+from odradek.broker.coordinators.groups.classic.requests import JoinResult
+from odradek.broker.coordinators.groups.consumer.config import MigrationPolicy
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.consumer_protocol_assignment import ConsumerProtocolAssignment, TopicPartition
 from tests.support.consumer_groups import CONFIG, consumer_coordinator

@@ -1,10 +1,10 @@
 """Seeded record bytes for the record walks: valid ones in every legal encoding, and damaged ones."""
 
 from odradek.log.errors import InvalidRecordError, LogError
-from odradek.log.records._budget import Budget
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER
+from odradek.log.records.budget import Budget
 from odradek.log.records.checksum import crc32c
-from odradek.log.records.compression import compress
+from odradek.log.records.compression.codecs import compress
 
 _EDGES = [0, 1, -1, 63, 64, -65, 8191, 8192, 2**31 - 1, -(2**31)]
 _LONG_EDGES = [*_EDGES, 2**31, 2**34, 2**63 - 1, -(2**63)]

@@ -9,8 +9,8 @@ import ssl
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
-from odradek.dev._registry import READY
-from odradek.dev.processes import ODRADEK, ManagedProcess
+from odradek.dev.children.child import ODRADEK, ManagedProcess
+from odradek.dev.cluster.registry import READY
 from tests.support.polling import eventually
 from tests.support.suspend import suspend
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.processes import free_ports
-from odradek.network.client._mechanisms import client_mechanism
+from odradek.dev.children.child import free_ports
 from odradek.network.client.connection import Connection, SocketWrapper
+from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.sasl.login import log_in
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster, Kind
 

@@ -19,9 +19,9 @@ from odradek.network.protocol.messages.produce import (
     TopicProduceData,
     TopicProduceResponse,
 )
-from odradek.network.server.inline import InlineRule
-from odradek.network.server.request import Request
-from odradek.network.server.server_config import ListenerConfig, SocketServerConfig
+from odradek.network.server.config import ListenerConfig, SocketServerConfig
+from odradek.network.server.requests.inline import InlineRule
+from odradek.network.server.requests.request import Request
 from odradek.network.server.socket_server import SocketServer
 from odradek.timer.clock import SystemClock
 from odradek.timer.metrics import NULL_METRICS, Family

@@ -2,7 +2,7 @@
 
 from pyspark import TaskContext
 
-from odradek.spark_jobs._loops.warmup import allowance
+from odradek.spark_jobs.records.loops.warmup import allowance
 
 
 def imitate_task(monkeypatch, context):

@@ -4,8 +4,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek.log._remote.probe import probe
-from odradek.log._remote.store import Conflict, NotFound, StoreError
+from odradek.log.remote.store.interface import Conflict, NotFound, StoreError
+from odradek.log.remote.store.probe import probe
 
 BAD_KEYS = [
     "",

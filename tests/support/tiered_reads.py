@@ -2,8 +2,8 @@
 
 import contextlib
 
-from odradek.log._remote.batches import batches_in
 from odradek.log.records.record import iter_records
+from odradek.log.remote.batches import batches_in
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import Cluster, small_kafka

@@ -2,7 +2,7 @@
 
 from confluent_kafka import Consumer, TopicPartition
 
-from odradek.client.group_offsets import list_offsets
+from odradek.client.groups.offsets import list_offsets
 from odradek.log import topic_partition
 from tests.support.polling import eventually
 from tests.support.replication import QUIET

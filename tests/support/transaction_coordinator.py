@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from odradek.broker.transactions import records
-from odradek.broker.transactions.config import TransactionConfig
-from odradek.broker.transactions.coordinator import (
-    ExpectedProducer,
-    InitResult,
-    TransactionCoordinator,
-)
-from odradek.broker.transactions.markers import MarkerManager
-from odradek.broker.transactions.state import TransactionState
-from odradek.broker.transactions.state_manager import TransactionStateManager
+from odradek.broker.coordinators.transactions import records
+from odradek.broker.coordinators.transactions.config import TransactionConfig
+from odradek.broker.coordinators.transactions.coordinator import ExpectedProducer, InitResult, TransactionCoordinator
+from odradek.broker.coordinators.transactions.markers import MarkerManager
+from odradek.broker.coordinators.transactions.state import TransactionState
+from odradek.broker.coordinators.transactions.state_manager import TransactionStateManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.write_txn_markers import (

@@ -3,17 +3,17 @@
 import random
 from dataclasses import dataclass, field, replace
 
-from odradek.log._remote.batches import NO_PRODUCERS, batches_in
-from odradek.log._remote.layout import Place
-from odradek.log._remote.manifest import Manifest
-from odradek.log._remote.manifest_format import load, save
-from odradek.log._remote.upload import Upload
-from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.partition._producer_replay import replayed
 from odradek.log.partition.leader_epoch import EpochEntry
-from odradek.log.producers.producer_snapshot import decode_snapshot
-from odradek.log.records.compression import Codec
+from odradek.log.partition.producer_replay import replayed
+from odradek.log.producers.snapshot import decode_snapshot
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, build_end_txn_marker
+from odradek.log.remote.batches import NO_PRODUCERS, batches_in
+from odradek.log.remote.manifest import Manifest
+from odradek.log.remote.manifest_format import load, save
+from odradek.log.remote.store.layout import Place
+from odradek.log.remote.upload import Upload
+from odradek.log.segments.txn_index import AbortedTxn
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SystemChance
 

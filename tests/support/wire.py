@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder, Record, iter_records
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.message import Request

@@ -2,7 +2,7 @@
 
 import struct
 
-from odradek.controller.zk.embedded import codes
+from odradek.controller.zk.embedded.protocol import codes
 from tests.support.proxy import Proxy
 
 _WRITES = (codes.CREATE, codes.DELETE, codes.SET_DATA, codes.MULTI)

@@ -8,8 +8,8 @@ from typing import Literal
 
 import pytest
 
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import EmbeddedZooKeeper, ZooKeeperServer
+from odradek.dev.children.child import free_ports
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper, ZooKeeperServer
 from odradek.timer.clock import SystemClock
 from tests.support.cluster import use_template
 from tests.support.polling import TIMEOUT_S

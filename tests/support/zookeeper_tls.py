@@ -5,9 +5,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from odradek.dev import parent
-from odradek.dev.processes import ManagedProcess, free_ports
-from odradek.dev.zookeeper import ZooKeeperServer, java_command
+from odradek.dev.children import parent
+from odradek.dev.children.child import ManagedProcess, free_ports
+from odradek.dev.zookeeper.apache import ZooKeeperServer, java_command
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.cluster import HOST
 

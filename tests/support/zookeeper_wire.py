@@ -7,8 +7,15 @@ import socket
 import struct
 from typing import Any
 
-from odradek.controller.zk.embedded import codes
-from odradek.controller.zk.embedded.jute import Reader, boolean_bytes, buffer_bytes, int_bytes, text_bytes, vector_bytes
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.controller.zk.embedded.protocol.jute import (
+    Reader,
+    boolean_bytes,
+    buffer_bytes,
+    int_bytes,
+    text_bytes,
+    vector_bytes,
+)
 
 OPEN_ACL = ((31, "world", "anyone"),)
 STAT_FIELDS = 11

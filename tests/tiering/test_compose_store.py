@@ -7,10 +7,10 @@ import tempfile
 
 import pytest
 
-from odradek.dev.processes import free_ports
-from odradek.log._remote.opening import open_store
-from odradek.log._remote.probe import probe
-from odradek.log._remote.store import StoreError
+from odradek.dev.children.child import free_ports
+from odradek.log.remote.store.interface import StoreError
+from odradek.log.remote.store.opening import open_store
+from odradek.log.remote.store.probe import probe
 from tests.spark.s3 import PORT_FLAGS, weed_program
 from tests.support.compose import services
 from tests.support.polling import eventually

@@ -8,9 +8,9 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
-from odradek.broker.console.records._responses import responses
-from odradek.dev.processes import free_ports
-from odradek.log.records.compression import Codec
+from odradek.broker.console.records.responses import responses
+from odradek.dev.children.child import free_ports
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.fetch import FetchPartition

@@ -2,11 +2,11 @@
 
 import pytest
 
-from odradek.cli._remote.copying import Copier
-from odradek.cli._remote.target import Target
+from odradek.cli.remote.copying import Copier
+from odradek.cli.remote.target import Target
 from odradek.client.errors import CommandError
-from odradek.log._remote.manifest_format import save_displaced
-from odradek.log._remote.opening import open_store
+from odradek.log.remote.manifest_format import save_displaced
+from odradek.log.remote.store.opening import open_store
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.chance import SystemChance
 from tests.site.test_site import commands_in

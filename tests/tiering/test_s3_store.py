@@ -4,8 +4,8 @@ import itertools
 
 import pytest
 
-from odradek.log._remote.opening import open_store
-from odradek.log._remote.store import NotFound, StoreError
+from odradek.log.remote.store.interface import NotFound, StoreError
+from odradek.log.remote.store.opening import open_store
 from tests.spark.s3 import ACCESS_KEY, BUCKET, REGION, SECRET_KEY, s3_server
 from tests.support.store_conformance import StoreConformance
 

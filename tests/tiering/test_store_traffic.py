@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 
-from odradek.log._remote.opening import open_store
+from odradek.log.remote.store.opening import open_store
 from tests.spark.s3 import ACCESS_KEY, BUCKET, REGION, SECRET_KEY, s3_server
 from tests.support import wire
 from tests.support.cluster import running_cluster

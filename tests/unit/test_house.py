@@ -16,13 +16,13 @@ from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API
 from tests.support.house import ROOT, Module, calls, circles, long_functions, parse, private_imports, product
 
-_BASE = ("timer", "odradek._platform")
+_BASE = ("timer", "odradek.platform")
 _LIBRARIES = (*_BASE, "network", "log", "odradek.client", "odradek.schemas")
 _DAEMON = (*_LIBRARIES, "controller", "broker")
 
 BELOW: dict[str, tuple[str, ...]] = {
     "timer": (),
-    "odradek._platform": ("timer",),
+    "odradek.platform": ("timer",),
     "network": (*_BASE, "log._disk", "log.files._page_cache"),
     "log": _BASE,
     "controller": (*_BASE, "network", "log.topic_partition", "log._disk"),
@@ -30,11 +30,11 @@ BELOW: dict[str, tuple[str, ...]] = {
     "odradek.schemas": (*_BASE, "network"),
     "broker": (*_LIBRARIES, "controller"),
     "spark_jobs": _LIBRARIES,
-    "odradek._registry": _LIBRARIES,
+    "odradek.registry": _LIBRARIES,
     "odradek.dev": _DAEMON,
-    "odradek._processes": (*_DAEMON, "odradek.dev"),
-    "odradek.cli": (*_DAEMON, "spark_jobs", "odradek._registry", "odradek.dev", "odradek._processes"),
-    "odradek.container": (*_DAEMON, "odradek.dev", "odradek._processes", "odradek.cli"),
+    "odradek.processes": (*_DAEMON, "odradek.dev"),
+    "odradek.cli": (*_DAEMON, "spark_jobs", "odradek.registry", "odradek.dev", "odradek.processes"),
+    "odradek.container": (*_DAEMON, "odradek.dev", "odradek.processes", "odradek.cli"),
     "odradek": (*_DAEMON, "odradek.dev", "odradek.cli"),
     "odradek.testing": (*_DAEMON, "odradek.dev", "odradek.container", "odradek"),
 }
@@ -70,8 +70,8 @@ ORDERS = {
         _terminal _connection _services _schemas _replicas _logs _admin _groups _records _remote completion spark main
         _kafka_tools reference_page rolling wait
     """,
-    "odradek._calls": "advice values waiting fault started records groups",
-    "odradek._chaos": """
+    "odradek.cluster": "advice values waiting fault started records groups",
+    "odradek.pytest_plugin.chaos": """
         settings attempts clusters injections bodies search texts commands planned watchdog sessions seeds plugin
     """,
 }
@@ -86,55 +86,55 @@ CIRCLES: list[set[str]] = []
 THREADS = {
     # Where threads live: every loop around a step, the loops of the network (those of an acceptor and a processor are
     # event loops, those of the handler pool count their idle time and end one by one), and pools.
-    "odradek/dev/parent.py": 1,  # a child watches the pipe of its parent before anything else of ours is imported
-    "odradek/_platform/windows/children.py": 1,  # the same for the parent's request to stop
+    "odradek/dev/children/parent.py": 1,  # a child watches the pipe of its parent before anything else of ours is imported
+    "odradek/platform/windows/children.py": 1,  # the same for the parent's request to stop
     "timer/worker.py": 1,
-    "network/client/_any_broker.py": 1,  # a silent broker must not keep the blocking client from asking another
-    "network/server/acceptor.py": 1,
-    "network/server/handler_pool.py": 1,
-    "network/server/processor.py": 1,
+    "network/client/any_broker.py": 1,  # a silent broker must not keep the blocking client from asking another
+    "network/server/reactor/acceptor.py": 1,
+    "network/server/requests/handler_pool.py": 1,
+    "network/server/reactor/processor.py": 1,
     "network/server/socket_server.py": 1,
-    "broker/http/server.py": 1,
-    "log/management/log_dir_loading.py": 2,
-    "odradek/_registry/server.py": 1,  # the blocking client's calls, off the event loop
-    "odradek/_calls/waiting.py": 1,  # the same for a user's event loop
-    "spark_jobs/_pyspark/stopped_writes.py": 1,  # waits in the JVM for the end of a user's query
-    "spark_jobs/_pyspark/program.py": 1,  # aborts a write, side by side with the others when the program ends
-    "spark_jobs/_pyspark/sigterm.py": 1,  # waits for the signal
+    "broker/monitoring/http/server.py": 1,
+    "log/recovery/log_dir_loading.py": 2,
+    "odradek/registry/server.py": 1,  # the blocking client's calls, off the event loop
+    "odradek/cluster/waiting.py": 1,  # the same for a user's event loop
+    "spark_jobs/connector/patches/stopped_writes.py": 1,  # waits in the JVM for the end of a user's query
+    "spark_jobs/connector/patches/program.py": 1,  # aborts a write, side by side with the others when the program ends
+    "spark_jobs/connector/patches/sigterm.py": 1,  # waits for the signal
 }
 
 CHANCE = {
     "timer/chance.py": 1,
     # In a user's process: names of topics, the token of a control connection.
-    "odradek/dev/_unmocked.py": 1,
-    "odradek/cli/_services/dev.py": 1,
-    "spark_jobs/_writing/unfinished.py": 1,  # the token of a write
+    "odradek/dev/unmocked.py": 1,
+    "odradek/cli/servers/dev.py": 1,
+    "spark_jobs/connector/writing/unfinished.py": 1,  # the token of a write
     # What nobody may foresee, whatever is handed in.
     "network/sasl/nonces.py": 2,
-    "odradek/_platform/windows/channel.py": 1,
+    "odradek/platform/windows/channel.py": 1,
 }
 
 SOURCES = {
     # Where processes begin: from here on it is handed in.
-    "broker/server.py": 1,
-    "odradek/cli/_records/consuming/_epoch_members.py": 1,  # the member id
-    "odradek/_registry/server.py": 1,
-    "odradek/cli/_records/sender.py": 1,  # the first partition for records without a key
-    "odradek/cli/_remote/command.py": 1,  # the names of restored segments
-    "odradek/cli/_remote/recovery.py": 1,  # the names of the pages of a rebuilt manifest
-    "odradek/dev/processes.py": 1,  # free ports
-    "odradek/dev/_faults/chaos.py": 1,
+    "broker/server/broker_server.py": 1,
+    "odradek/cli/records/consuming/epoch_members.py": 1,  # the member id
+    "odradek/registry/server.py": 1,
+    "odradek/cli/records/sender.py": 1,  # the first partition for records without a key
+    "odradek/cli/remote/command.py": 1,  # the names of restored segments
+    "odradek/cli/remote/recovery.py": 1,  # the names of the pages of a rebuilt manifest
+    "odradek/dev/children/child.py": 1,  # free ports
+    "odradek/dev/faults/chaos.py": 1,
     "controller/zk/embedded/service.py": 1,
-    "controller/zk/kazoo_connection.py": 1,  # the order of the servers
-    "spark_jobs/_writing/sink.py": 1,  # an executor's task
-    "spark_jobs/_driver/checkpoint.py": 1,  # the id of a query
-    "spark_jobs/tables/_memory.py": 1,  # the names of parts
-    "spark_jobs/tables/formats.py": 2,  # tell apart the attempts and the notes of two runs
+    "controller/zk/kazoo/connection.py": 1,  # the order of the servers
+    "spark_jobs/connector/writing/sink.py": 1,  # an executor's task
+    "spark_jobs/driver/checkpoint.py": 1,  # the id of a query
+    "spark_jobs/tables/keys/memory.py": 1,  # the names of parts
+    "spark_jobs/tables/formats/table.py": 2,  # tell apart the attempts and the notes of two runs
     # A sequence of its own, so that a sample disturbs nobody's draws.
-    "broker/metrics.py": 1,
+    "broker/monitoring/metrics.py": 1,
 }
 
-CLOCK = {"broker/console/records/_budget.py": 1, "timer/clock.py": 4}
+CLOCK = {"broker/console/records/budget.py": 1, "timer/clock.py": 4}
 
 USES = {"clock": CLOCK, "thread": THREADS, "chance": CHANCE, "source of chance": SOURCES}
 
@@ -303,8 +303,8 @@ class TestRules:
     def test_an_import_against_the_order_of_the_broker_is_found(self) -> None:
         modules = parse(
             [
-                ("broker/server.py", "from odradek.broker.console import b"),
-                ("broker/console/b.py", "if TYPE_CHECKING:\n    from odradek.broker.server import A"),
+                ("broker/server/broker_server.py", "from odradek.broker.console import b"),
+                ("broker/console/b.py", "if TYPE_CHECKING:\n    from odradek.broker.server.broker_server import A"),
             ]
         )
         assert against_order(modules, "broker") == {("broker.console.b", "broker.server")}

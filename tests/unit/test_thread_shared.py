@@ -4,7 +4,7 @@ The ordinary interpreter switches threads only between instructions, so here it 
 free-threaded one they really run at the same time. By itself, with the tests of timers and of readers beside a writer:
 
     PYTHON_GIL=0 python3.14t -m pytest tests/unit/test_thread_shared.py tests/unit/timer/test_threads.py \
-        tests/unit/log/test_log_threads.py tests/unit/broker/fetching/test_reader_races.py
+        tests/unit/log/partition/test_log_threads.py tests/unit/broker/requests/fetch/test_reader_races.py
 """
 
 from __future__ import annotations
@@ -22,18 +22,18 @@ from typing import Any
 import pytest
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.broker.fetching._sessions import SessionCache
-from odradek.broker.metrics import MetricsRegistry
-from odradek.broker.replication._availability import Availability
-from odradek.broker.replication._replica.machine import Replica
+from odradek.broker.monitoring.metrics import MetricsRegistry
+from odradek.broker.replication.availability import Availability
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.metrics import ReplicaMetrics
-from odradek.log._directory.watch import DiskWatch
+from odradek.broker.replication.replica.machine import Replica
+from odradek.broker.requests.fetch_session_cache import SessionCache
 from odradek.log.config import LogConfig
+from odradek.log.directory.watch import DiskWatch
 from odradek.log.files.open_file_bound import OpenFileBound
-from odradek.log.partition._start.value import NEW
-from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.local.fetch_data import FetchIsolation
+from odradek.log.partition.start.value import NEW
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.update_metadata import (
@@ -41,7 +41,7 @@ from odradek.network.protocol.messages.update_metadata import (
     UpdateMetadataRequest,
     UpdateMetadataTopicState,
 )
-from odradek.network.server.request_channel import ChannelClosed, RequestChannel
+from odradek.network.server.requests.channel import ChannelClosed, RequestChannel
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.metrics import NULL_METRICS

@@ -12,11 +12,17 @@ from pathlib import Path
 
 import pytest
 
-from odradek.controller.zk.embedded import codes
-from odradek.controller.zk.embedded.jute import boolean_bytes, buffer_bytes, int_bytes, text_bytes, vector_bytes
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.controller.zk.embedded.protocol.jute import (
+    boolean_bytes,
+    buffer_bytes,
+    int_bytes,
+    text_bytes,
+    vector_bytes,
+)
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import EmbeddedZooKeeper
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.support import zookeeper_wire as wire
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper_wire import WireClient

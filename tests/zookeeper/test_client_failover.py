@@ -12,14 +12,14 @@ import pytest
 from kazoo.exceptions import ConnectionDropped
 from kazoo.protocol.states import KazooState
 
-from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.controller.zk.kazoo.session import KazooSession
+from odradek.controller.zk.kazoo.size_limit import DEFAULT_MAX_BUFFER
+from odradek.controller.zk.kazoo.watches import SetWatches
 from odradek.controller.zk.ops import Check, Create, Exists, GetData, Multi, SetData
 from odradek.controller.zk.session import DataHandler, RequestTooLargeError, SessionExpiredError
-from odradek.controller.zk.size_limit import DEFAULT_MAX_BUFFER
-from odradek.controller.zk.watches import SetWatches
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import ZooKeeperServer
+from odradek.dev.zookeeper.apache import ZooKeeperServer
 from tests.support.cluster import CLOCK
 from tests.support.ensemble import Ensemble
 from tests.support.proxy import Proxy

@@ -6,9 +6,9 @@ import os
 import threading
 from pathlib import Path
 
-from odradek.controller.zk.embedded import codes
-from odradek.dev.processes import free_ports
-from odradek.dev.zookeeper import EmbeddedZooKeeper
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.dev.children.child import free_ports
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.support import zookeeper_wire as wire
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper_wire import WireClient

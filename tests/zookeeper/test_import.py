@@ -13,12 +13,13 @@ import shutil
 
 import pytest
 
-from odradek.controller.zk.embedded import acls, codes
-from odradek.controller.zk.embedded.frames import StoreError
 from odradek.controller.zk.embedded.java.snapshot import read_snapshot
 from odradek.controller.zk.embedded.java.store import JavaStore
-from odradek.controller.zk.embedded.jute import buffer_bytes, int_bytes, text_bytes
-from odradek.controller.zk.embedded.transaction_codec import encode_node
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.controller.zk.embedded.protocol.jute import buffer_bytes, int_bytes, text_bytes
+from odradek.controller.zk.embedded.state import acls
+from odradek.controller.zk.embedded.storage.frames import StoreError
+from odradek.controller.zk.embedded.storage.transaction_codec import encode_node
 from tests.support import zookeeper_wire as wire
 from tests.support.cluster import CLOCK
 from tests.support.releases import checksums

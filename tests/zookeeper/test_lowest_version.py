@@ -5,9 +5,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.ops import Create, GetData, SetData
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from tests.reference.kafka import maven_jars
 from tests.support import wire
 from tests.support.cluster import CLOCK, running_cluster

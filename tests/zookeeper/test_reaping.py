@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from odradek.controller.zk.embedded import codes
-from odradek.controller.zk.embedded.jute import int_bytes, text_bytes
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.controller.zk.embedded.protocol.jute import int_bytes, text_bytes
 from tests.support import zookeeper_wire as wire
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper_wire import WireClient

@@ -5,8 +5,8 @@ from __future__ import annotations
 import threading
 from pathlib import Path
 
-from odradek.controller.zk.embedded import codes
-from odradek.controller.zk.embedded.snapshots import files
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.controller.zk.embedded.storage.snapshots import files
 from tests.support import zookeeper_wire as wire
 from tests.support.zookeeper_wire import WireClient
 from tests.zookeeper.conftest import StartServer

@@ -14,8 +14,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from odradek.controller.zk.embedded import codes
-from odradek.controller.zk.embedded.jute import Reader, buffer_bytes, int_bytes, text_bytes, vector_bytes
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.controller.zk.embedded.protocol.jute import Reader, buffer_bytes, int_bytes, text_bytes, vector_bytes
 from tests.support import zookeeper_wire as wire
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper import zookeeper_client

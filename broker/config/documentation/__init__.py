@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.documentation import cluster, coordinators, network, odradek, security, storage, topics
-from odradek.broker.config.group_keys import GROUP_NOT_HONOURED
+from odradek.broker.config.group_config import GROUP_NOT_HONOURED
 from odradek.broker.config.honoured import NOT_HONOURED, TOPIC_NOT_HONOURED, Unkept
-from odradek.broker.config.topic_keys import TOPIC_KEYS
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.topic import TOPIC_KEYS
 
 
 def _told(texts: Mapping[str, str], unkept: Mapping[str, Unkept]) -> dict[str, str]:

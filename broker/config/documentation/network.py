@@ -1,6 +1,6 @@
 """What the keys of listeners, sockets, threads and limits do."""
 
-from odradek.broker.config.broker_keys import BROKER_KEYS
+from odradek.broker.config.keys.broker import BROKER_KEYS
 
 _ONE_INTERPRETER = (
     "Kafka's default is {kafka}; here it is {here}, because only one thread runs Python code at a time, so more "

@@ -6,9 +6,9 @@ from http import HTTPStatus
 from typing import Any
 
 from odradek.broker.console.access import Problem
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import LISTING_TIMEOUT_MS
-from odradek.broker.security.acls import ANY, OPERATION_NAMES, PATTERN_NAMES, PERMISSION_NAMES, TYPE_NAMES
+from odradek.broker.console.question import Question
+from odradek.broker.console.reading import LISTING_TIMEOUT_MS
+from odradek.broker.security.acl.bindings import ANY, OPERATION_NAMES, PATTERN_NAMES, PERMISSION_NAMES, TYPE_NAMES
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest

@@ -7,9 +7,9 @@ from typing import Any
 
 from odradek.broker.admin.configs import BROKER_RESOURCE
 from odradek.broker.console.api.configs import configs
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import log_dirs
-from odradek.client._waits import summary, waits
+from odradek.broker.console.question import Question
+from odradek.broker.console.reading import log_dirs
+from odradek.client.admin.election_waits import summary, waits
 from odradek.network.client.cluster_client import ClusterClient
 
 

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.console.api.internal import refuse_internal
-from odradek.broker.console.api.question import Question, cluster_refused, outcome_unknown, refused
 from odradek.broker.console.api.resets import reset_offsets
 from odradek.broker.console.api.topics import visible_topic
-from odradek.broker.console.api.words import told
-from odradek.client._configs import alter_configs
-from odradek.client._topics import create_topic as create
+from odradek.broker.console.question import Question, cluster_refused, outcome_unknown, refused
+from odradek.broker.console.words import told
+from odradek.client.admin.configs import alter_configs
+from odradek.client.admin.topics import create_topic as create
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.broker.config.view import Source
-from odradek.broker.console.api.words import told
-from odradek.client._configs import describe_configs
+from odradek.broker.config.dynamic.view import Source
+from odradek.broker.console.words import told
+from odradek.client.admin.configs import describe_configs
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.protocol.errors import ApiError

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from odradek.broker.console.api.groups import Extent, lacks_a_lag, sum_of_lags
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import ask_each
 from odradek.broker.console.api.topics import visible_topic
-from odradek.client._bookkeeping import is_bookkeeping
-from odradek.client.group_view import SHARE, views_at
-from odradek.client.share_offsets import GroupProgress, progress_at, start_offsets, total_lag
+from odradek.broker.console.question import Question
+from odradek.broker.console.reading import ask_each
+from odradek.client.groups.bookkeeping import is_bookkeeping
+from odradek.client.groups.share_offsets import GroupProgress, progress_at, start_offsets, total_lag
+from odradek.client.groups.view import SHARE, views_at
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata

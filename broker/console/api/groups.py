@@ -9,17 +9,17 @@ from http import HTTPStatus
 from typing import Any
 
 from odradek.broker.console.access import Problem
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import EARLIEST, LATEST, ask_each, offsets
 from odradek.broker.console.api.transactions import lasting
-from odradek.client._bookkeeping import is_bookkeeping
-from odradek.client._lag import partitions_of, topics_read, unread
+from odradek.broker.console.question import Question
+from odradek.broker.console.reading import EARLIEST, LATEST, ask_each, offsets
 from odradek.client.errors import CommandError
-from odradek.client.group_offsets import committed_offsets
-from odradek.client.group_view import GroupView, view
+from odradek.client.groups.bookkeeping import is_bookkeeping
+from odradek.client.groups.lag import partitions_of, topics_read, unread
+from odradek.client.groups.offsets import committed_offsets
+from odradek.client.groups.share_offsets import GroupProgress, Progress, progress_of, total_lag
+from odradek.client.groups.view import GroupView, view
 from odradek.client.java_hash import absolute, string_hash
-from odradek.client.share_offsets import GroupProgress, Progress, progress_of, total_lag
-from odradek.controller._internal_topics import OFFSETS_TOPIC
+from odradek.controller.internal_topics import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from odradek.broker.console.api.question import cluster_refused
-from odradek.controller._internal_topics import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.console.question import cluster_refused
+from odradek.controller.internal_topics import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 
 LOSSES = {
     OFFSETS_TOPIC: "Every consumer group loses its committed offsets.",

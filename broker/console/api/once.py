@@ -7,8 +7,8 @@ from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.console.api.question import Question, outcome_unknown
-from odradek.broker.console.api.words import told
+from odradek.broker.console.question import Question, outcome_unknown
+from odradek.broker.console.words import told
 from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
 

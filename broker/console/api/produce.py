@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.internal import refuse_internal
-from odradek.broker.console.api.question import Question, cluster_refused, outcome_unknown, refused
 from odradek.broker.console.api.topics import visible_topic
-from odradek.broker.console.api.words import told
-from odradek.broker.http.server import MAX_BODY_BYTES
-from odradek.client._outgoing import Batch
-from odradek.client._producer import ProduceError, Producer, ProducerSettings
+from odradek.broker.console.question import Question, cluster_refused, outcome_unknown, refused
+from odradek.broker.console.words import told
+from odradek.broker.monitoring.http.server import MAX_BODY_BYTES
 from odradek.client.java_hash import partition_of_key
-from odradek.log.records.compression import Codec
+from odradek.client.outgoing import Batch
+from odradek.client.producer import ProduceError, Producer, ProducerSettings
+from odradek.log.records.compression.codecs import Codec
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.metadata import MetadataRequest
@@ -26,7 +26,7 @@ from odradek.network.protocol.messages.metadata import MetadataRequest
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from odradek.broker.console._schemas.api import Schemas
+    from odradek.broker.console.api.schemas import Schemas
     from odradek.log.records.record import Header
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.network.client.cluster_metadata import TopicMetadata

@@ -7,8 +7,8 @@ from http import HTTPStatus
 from typing import Any
 
 from odradek.broker.console.access import Problem
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import LISTING_TIMEOUT_MS
+from odradek.broker.console.question import Question
+from odradek.broker.console.reading import LISTING_TIMEOUT_MS
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest

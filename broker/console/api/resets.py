@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from odradek.broker.console.api.question import Question, cluster_refused
 from odradek.broker.console.api.topics import visible_topic
-from odradek.broker.console.api.words import told
-from odradek.client._bookkeeping import is_bookkeeping
-from odradek.client._lag import partitions_of
-from odradek.client.group_offsets import Target, commit_offsets, committed_offsets, new_offsets
-from odradek.client.group_view import view
-from odradek.client.share_offsets import progress_of, set_start_offsets, start_offsets
+from odradek.broker.console.question import Question, cluster_refused
+from odradek.broker.console.words import told
+from odradek.client.groups.bookkeeping import is_bookkeeping
+from odradek.client.groups.lag import partitions_of
+from odradek.client.groups.offsets import Target, commit_offsets, committed_offsets, new_offsets
+from odradek.client.groups.share_offsets import progress_of, set_start_offsets, start_offsets
+from odradek.client.groups.view import view
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -9,12 +9,12 @@ from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.configs import configs
 from odradek.broker.console.api.internal import LOSSES
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import EARLIEST, LATEST, log_dirs, offsets, replica_sizes
 from odradek.broker.console.api.transactions import lasting
-from odradek.client._damage import damage_lines, damaged
-from odradek.client._tier_sizes import tier_sizes
-from odradek.client._waits import summary, waits
+from odradek.broker.console.question import Question
+from odradek.broker.console.reading import EARLIEST, LATEST, log_dirs, offsets, replica_sizes
+from odradek.client.admin.damage import damage_lines, damaged
+from odradek.client.admin.election_waits import summary, waits
+from odradek.client.admin.tier_sizes import tier_sizes
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata

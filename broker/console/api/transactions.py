@@ -6,9 +6,9 @@ from http import HTTPStatus
 from typing import Any, NamedTuple
 
 from odradek.broker.console.access import Problem
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.reading import ask_each
-from odradek.broker.console.api.words import told
+from odradek.broker.console.question import Question
+from odradek.broker.console.reading import ask_each
+from odradek.broker.console.words import told
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode

@@ -11,11 +11,11 @@ from collections.abc import Callable
 from heapq import heappush, heappushpop
 from typing import TYPE_CHECKING, Any
 
-from odradek.network.server.request_metrics import parts_ns
+from odradek.network.server.requests.metrics import parts_ns
 
 if TYPE_CHECKING:
-    from odradek.network.server.request import Request
-    from odradek.network.server.request_metrics import RequestLog
+    from odradek.network.server.requests.metrics import RequestLog
+    from odradek.network.server.requests.request import Request
 
 PARTS = ("queue", "local", "remote", "throttle", "response_queue", "send")
 SLOWEST = 8

@@ -10,13 +10,13 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.metrics import Meter
+from odradek.broker.monitoring.metrics import Meter
 from odradek.timer.timer import SystemTimer
 
 if TYPE_CHECKING:
     from odradek.broker.console.internals.controller_trail import ControllerTrail
     from odradek.broker.console.internals.requests import RequestWatch
-    from odradek.broker.metrics import MetricsRegistry
+    from odradek.broker.monitoring.metrics import MetricsRegistry
     from odradek.broker.replication.partition import Partition
     from odradek.broker.replication.replica_manager import ReplicaManager
     from odradek.network.server.socket_server import SocketServer

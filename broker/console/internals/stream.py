@@ -13,9 +13,9 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Problem
-from odradek.broker.console.api.question import Question
-from odradek.broker.console.api.rights import may_look_inside
-from odradek.broker.http.messages import JSON, HttpRequest, HttpResponse
+from odradek.broker.console.internals.rights import may_look_inside
+from odradek.broker.console.question import Question
+from odradek.broker.monitoring.http.messages import JSON, HttpRequest, HttpResponse
 
 if TYPE_CHECKING:
     from odradek.broker.console.internals.sampling import Sampler

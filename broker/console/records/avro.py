@@ -14,8 +14,8 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
-from odradek.broker.console.records._json_pieces import SHORT_BYTES, Utf8
-from odradek.network.json_text import parse_json
+from odradek.broker.console.records.json_pieces import SHORT_BYTES, Utf8
+from odradek.network.inputs.json_text import parse_json
 from odradek.schemas.decimals import decimal_text
 from odradek.timer.plurals import counted
 

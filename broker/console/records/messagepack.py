@@ -10,7 +10,7 @@ from typing import Any
 
 import msgpack
 
-from odradek.broker.console.records._json_pieces import SHORT_BYTES, Members, Utf8
+from odradek.broker.console.records.json_pieces import SHORT_BYTES, Members, Utf8
 from odradek.timer.plurals import counted
 
 MAX_DEPTH = 64

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.console.records._budget import DECODED_BYTES
-from odradek.broker.console.records._shown_json import shows
+from odradek.broker.console.records.budget import DECODED_BYTES
+from odradek.broker.console.records.shown_json import shows
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
-from odradek.schemas._identity import Guid, Headers, framed, head, schema_header
 from odradek.schemas.framing import NOT_FRAMED, FrameError, is_framed, schema_id
+from odradek.schemas.identity import Guid, Headers, framed, head, schema_header
 
 if TYPE_CHECKING:
-    from odradek.broker.console.records.schema_worker import SchemaWorker
+    from odradek.broker.console.schemas.worker import SchemaWorker
     from odradek.schemas.values import Decoded
 
 REGISTRY = "registry"

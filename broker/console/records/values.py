@@ -9,12 +9,12 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from odradek.broker.console.records._budget import DECODED_BYTES
-from odradek.broker.console.records._json_pieces import write_json
-from odradek.broker.console.records._shown_json import shows
 from odradek.broker.console.records.avro import AvroError, AvroSchema
+from odradek.broker.console.records.budget import DECODED_BYTES
+from odradek.broker.console.records.json_pieces import write_json
 from odradek.broker.console.records.messagepack import MessagePackError, unpack
-from odradek.network.json_text import parse_json
+from odradek.broker.console.records.shown_json import shows
+from odradek.network.inputs.json_text import parse_json
 
 AUTO, TEXT, JSON_TEXT, HEX, MESSAGE_PACK, AVRO = "auto", "text", "json", "hex", "msgpack", "avro"
 FORMATS = (AUTO, TEXT, JSON_TEXT, HEX, MESSAGE_PACK, AVRO)

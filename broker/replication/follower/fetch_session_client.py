@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from odradek.broker.replication.follower._session import INITIAL_EPOCH as INITIAL_EPOCH
-from odradek.broker.replication.follower._session import Session
+from odradek.broker.replication.follower.session import INITIAL_EPOCH as INITIAL_EPOCH
+from odradek.broker.replication.follower.session import Session
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.fetch import FetchRequest

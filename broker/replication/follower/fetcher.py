@@ -5,7 +5,7 @@ What a part of an answer leads to stands in `_apply_one`; it is used only if the
 the offset that was asked for.
 
 `_alignment.py` truncates, and `_followed.py` has the rules of the lock. For the order of locks, see
-`broker/_lock_order.py`.
+`broker/server/lock_order.py`.
 """
 
 from __future__ import annotations
@@ -16,38 +16,38 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
-from odradek.broker.config.versions import MetadataVersion
-from odradek.broker.replication._availability import can_follow, hurry_topic_id, may_fetch
-from odradek.broker.replication._repair.peers import NO_ANSWER
-from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
-from odradek.broker.replication.follower._alignment import EARLIEST as EARLIEST
-from odradek.broker.replication.follower._alignment import LATEST as LATEST
-from odradek.broker.replication.follower._alignment import Alignment, Diverged
-from odradek.broker.replication.follower._alignment import T as T
-from odradek.broker.replication.follower._copies import Copies, ReadBatches
-from odradek.broker.replication.follower._cuts import is_questionable
-from odradek.broker.replication.follower._deletions import Deletions
-from odradek.broker.replication.follower._followed import LEVELS, AskedLeader, Followed, SupersededError
-from odradek.broker.replication.follower._histories import ReadBatch, needs_comparison
-from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
-from odradek.broker.replication.follower._room import Room
-from odradek.broker.replication.follower._syncs import sync_together
-from odradek.broker.replication.follower._truncation import Truncation
+from odradek.broker.config.keys.versions import MetadataVersion
+from odradek.broker.replication.availability import can_follow, hurry_topic_id, may_fetch
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import Wanted
+from odradek.broker.replication.follower.followed import LEVELS, AskedLeader, Followed, SupersededError
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
+from odradek.broker.replication.follower.rebuilds import Finish, Rebuilds
+from odradek.broker.replication.follower.room import Room
+from odradek.broker.replication.follower.syncs import sync_together
+from odradek.broker.replication.follower.truncation.alignment import EARLIEST as EARLIEST
+from odradek.broker.replication.follower.truncation.alignment import LATEST as LATEST
+from odradek.broker.replication.follower.truncation.alignment import Alignment, Diverged
+from odradek.broker.replication.follower.truncation.alignment import T as T
+from odradek.broker.replication.follower.truncation.copies import Copies, ReadBatches
+from odradek.broker.replication.follower.truncation.cuts import is_questionable
+from odradek.broker.replication.follower.truncation.decision import Truncation
+from odradek.broker.replication.follower.truncation.deletions import Deletions
+from odradek.broker.replication.follower.truncation.histories import ReadBatch, needs_comparison
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
+from odradek.broker.replication.repair.peers import NO_ANSWER
+from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
-from odradek.log._directory.log_dir import Lane
-from odradek.log._disk import AWAITED
+from odradek.log.directory.log_dir import Lane
 from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import LogSummary
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import PartitionData
+from odradek.network.protocol.replica_tags import LogSummary
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.platform.disk import AWAITED
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.worker import Worker, Workers

@@ -10,11 +10,11 @@ from typing import NamedTuple
 from odradek.broker.cluster.metadata_cache import Node
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, ReplicaFetcher
-from odradek.broker.replication.follower.fetcher_metrics import fetcher_meter
+from odradek.broker.replication.follower.metrics import fetcher_meter
 from odradek.client.java_hash import absolute, string_hash
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._traced_lock import TracedLock
 from odradek.timer.metrics import Metrics
+from odradek.timer.traced_lock import TracedLock
 
 logger = logging.getLogger("broker.replication.follower.fetcher_manager")
 

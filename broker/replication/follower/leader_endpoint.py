@@ -7,14 +7,13 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from odradek.broker.cluster.metadata_cache import Node
-from odradek.broker.config.versions import MetadataVersion
-from odradek.broker.replication.follower._connection import LeaderConnection
+from odradek.broker.config.keys.versions import MetadataVersion
+from odradek.broker.replication.follower.connection import LeaderConnection
 from odradek.broker.replication.follower.fetch_session_client import FetchSessionClient
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client._peer_connection import Openings
 from odradek.network.client.connection import CorrelationIds, SocketWrapper
-from odradek.network.protocol._replica_tags import DiskNotice, Duties, carried, tags_of
+from odradek.network.client.peer_connection import Openings
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import FetchRequest, FetchResponse, PartitionData
 from odradek.network.protocol.messages.list_offsets import (
@@ -27,6 +26,7 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
+from odradek.network.protocol.replica_tags import DiskNotice, Duties, carried, tags_of
 from odradek.timer.clock import Clock
 
 _FIRST_WITH_TAGS = 4

@@ -15,7 +15,6 @@ from typing import Protocol
 
 from odradek.broker.replication.isr.state import LeaderAndIsr, LeaderRecoveryState
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Guidance, Reports, TopicMinIsr, carried, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition import (
@@ -25,6 +24,7 @@ from odradek.network.protocol.messages.alter_partition import (
     PartitionDataRequest,
     TopicDataRequest,
 )
+from odradek.network.protocol.replica_tags import Guidance, Reports, TopicMinIsr, carried, tags_of
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.scheduler import Scheduler
 

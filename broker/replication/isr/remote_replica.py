@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Protocol
 
-from odradek.log.partition.offset_metadata import UNKNOWN_OFFSET, LogOffsetMetadata
+from odradek.log.partition.local.offset_metadata import UNKNOWN_OFFSET, LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 
 UNKNOWN_OFFSET_METADATA = LogOffsetMetadata(UNKNOWN_OFFSET)

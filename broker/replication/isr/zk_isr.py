@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from odradek.broker.replication.isr.state import LeaderAndIsr, LeaderRecoveryState
-from odradek.controller.zk.payloads import PartitionState
+from odradek.controller.zk.znodes.payloads import PartitionState
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock

@@ -11,21 +11,21 @@ import logging
 from enum import Enum
 from typing import NamedTuple
 
-from odradek._platform.files import HeldError
-from odradek.broker.replication._availability import admit
-from odradek.broker.replication.follower.truncation_target import truncation_target
+from odradek.broker.replication.availability import admit
+from odradek.broker.replication.follower.truncation.target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
-from odradek.log._directory.admission import GO, Use
+from odradek.log.cleaner.compacted import copy_removals
+from odradek.log.directory.admission import GO, Use
 from odradek.log.errors import CorruptRecordError, OffsetMovedError, OffsetOutOfRangeError
-from odradek.log.management._set_aside import copy_set_aside, has_same_set_aside
 from odradek.log.management.manager import LogManager
-from odradek.log.partition._compacted import copy_removals
-from odradek.log.partition._damage import suspect
-from odradek.log.partition._producer_replay import producer_snapshot_at
-from odradek.log.partition._start.events import Moved
-from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.management.set_aside import copy_set_aside, has_same_set_aside
+from odradek.log.partition.damage import suspect
+from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.producer_replay import producer_snapshot_at
+from odradek.log.partition.start.events import Moved
+from odradek.platform.files import HeldError
 
 logger = logging.getLogger("broker.replication.log_dirs.future_log")
 

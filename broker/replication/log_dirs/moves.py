@@ -11,21 +11,21 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
-from odradek._platform.files import long_path
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.replication._throttling.throttle import ReplicationQuota
 from odradek.broker.replication.follower.fetcher_manager import fetcher_index
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.future_log import Progress, waits_for_room
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
-from odradek.log._directory.admission import GO, Use
-from odradek.log._directory.log_dir import Lane
+from odradek.broker.replication.throttle import ReplicationQuota
+from odradek.log.directory.admission import GO, Use
+from odradek.log.directory.log_dir import Lane
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.names import has_room_for_future
 from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
+from odradek.platform.files import long_path
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
 from odradek.timer.worker import Worker, Workers

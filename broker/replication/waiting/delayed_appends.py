@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
-from odradek.log.partition._leader_appends import Run
+from odradek.log.partition.leader_appends import Run
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation

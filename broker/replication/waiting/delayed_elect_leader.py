@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.controller.election_requests import ElectionResult
+from odradek.controller.partitions.election_requests import ElectionResult
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.purgatory import DelayedOperation

@@ -20,12 +20,12 @@ from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticate
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from odradek.network.sasl import gssapi_exchange
 from odradek.network.sasl.mechanism import Credential, SaslAuthenticationError, SaslError, ServerMechanism
-from odradek.network.server.authenticator import AuthenticationStep, SessionExpired
-from odradek.timer._never import is_never
+from odradek.network.server.connections.authenticator import AuthenticationStep, SessionExpired
+from odradek.timer.never import is_never
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Message
-    from odradek.network.server.connection_info import ConnectionInfo
+    from odradek.network.server.requests.connection_info import ConnectionInfo
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.security.sasl.authenticator")

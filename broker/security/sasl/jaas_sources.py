@@ -9,9 +9,9 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listener_values import Levels
-from odradek.network.client._mechanisms import LOGIN_MODULES
+from odradek.network.client.mechanisms import LOGIN_MODULES
 from odradek.network.sasl import java_options
 from odradek.network.sasl.jaas import JaasError, LoginModule, parse_single
 from odradek.network.sasl.java_options import JaasFile

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 from urllib.request import url2pathname
 
-from odradek.broker.config._unavailable import UnavailableError
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.config.keys.unavailable import UnavailableError
 from odradek.network import http_client
-from odradek.network._input_limits import LimitError, read_at_most
-from odradek.network.json_text import parse_json
+from odradek.network.inputs.json_text import parse_json
+from odradek.network.inputs.limits import LimitError, read_at_most
+from odradek.network.inputs.text_files import decode
 from odradek.network.oauth.keys import is_readable, shown
-from odradek.network.text_files import decode
 from odradek.timer.clock import SystemClock
 
 if TYPE_CHECKING:

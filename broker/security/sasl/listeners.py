@@ -19,9 +19,8 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listener_values import Levels, ListenerValues
-from odradek.broker.security.kerberos_rules import RULES, PrincipalRules, own_authorization
 from odradek.broker.security.sasl.authenticator import (
     AnswerVersions,
     MechanismSettings,
@@ -29,9 +28,10 @@ from odradek.broker.security.sasl.authenticator import (
     SaslSettings,
 )
 from odradek.broker.security.sasl.jaas_sources import JaasSources, own_text
+from odradek.broker.security.sasl.kerberos_rules import RULES, PrincipalRules, own_authorization
 from odradek.broker.security.sasl.signed_tokens import SignedTokens
-from odradek.network.client._mechanisms import SERVED
-from odradek.network.plugins import load_class
+from odradek.network.client.mechanisms import SERVED
+from odradek.network.inputs.plugins import load_class
 from odradek.network.sasl import gssapi_exchange, oauthbearer, plain
 from odradek.network.sasl.gssapi_exchange import GssapiServer
 from odradek.network.sasl.jaas import JaasError
@@ -45,10 +45,10 @@ from odradek.network.sasl.scram_credential import MECHANISMS
 from odradek.network.sasl.unsecured_token import UnsecuredValidator
 
 if TYPE_CHECKING:
-    from odradek.broker.security.scram_credentials import ScramCredentials
-    from odradek.network.server.authenticator import Authenticator, AuthenticatorFactory
-    from odradek.network.server.connection_info import ConnectionInfo
-    from odradek.network.server.transport import Transport
+    from odradek.broker.security.sasl.scram_credentials import ScramCredentials
+    from odradek.network.server.connections.authenticator import Authenticator, AuthenticatorFactory
+    from odradek.network.server.connections.transport import Transport
+    from odradek.network.server.requests.connection_info import ConnectionInfo
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.security.sasl.listeners")

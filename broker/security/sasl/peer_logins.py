@@ -11,12 +11,12 @@ import logging
 import socket
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.honoured import OF_MECHANISMS, plain_name
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listener_values import ListenerValues
 from odradek.broker.security.sasl.jaas_sources import JaasSources, own_text
-from odradek.network.client._mechanisms import SERVED, client_mechanism
+from odradek.network.client.mechanisms import SERVED, client_mechanism
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.login import login_wrapper
 

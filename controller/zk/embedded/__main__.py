@@ -9,13 +9,13 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from odradek._platform import deny_others
-from odradek._platform.processes import on_stop_signal
-from odradek._platform.sockets import run_loop
 from odradek.controller.zk.embedded.connection import PASSWORD_VARIABLE, Settings
-from odradek.controller.zk.embedded.machine import Limits
 from odradek.controller.zk.embedded.service import ServiceError, serve
-from odradek.controller.zk.embedded.store import LOG_BYTES
+from odradek.controller.zk.embedded.state.machine import Limits
+from odradek.controller.zk.embedded.storage.store import LOG_BYTES
+from odradek.platform import deny_others
+from odradek.platform.processes import on_stop_signal
+from odradek.platform.sockets import run_loop
 
 
 def main(arguments: list[str] | None = None) -> int:

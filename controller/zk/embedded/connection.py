@@ -6,11 +6,12 @@ import asyncio
 from dataclasses import dataclass
 from typing import Protocol
 
-from odradek.controller.zk.embedded import codes, words
-from odradek.controller.zk.embedded.decoding import decode_body, decode_connect, decode_header
-from odradek.controller.zk.embedded.jute import JuteError
-from odradek.controller.zk.embedded.machine import Effects, Machine, Moment
-from odradek.controller.zk.embedded.state import Connection
+from odradek.controller.zk.embedded import words
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.controller.zk.embedded.protocol.decoding import decode_body, decode_connect, decode_header
+from odradek.controller.zk.embedded.protocol.jute import JuteError
+from odradek.controller.zk.embedded.state.machine import Effects, Machine, Moment
+from odradek.controller.zk.embedded.state.server_state import Connection
 
 PASSWORD_VARIABLE = "ODRADEK_ZOOKEEPER_PASSWORD"
 # A client that does not read what it is sent: beyond the first its requests wait, beyond the second it is cut off.

@@ -12,13 +12,13 @@ import sys
 from collections import deque
 from typing import Protocol
 
-from odradek.controller.zk.embedded.codes import PING_XID
 from odradek.controller.zk.embedded.connection import ClientProtocol, Settings
-from odradek.controller.zk.embedded.encoding import encode
-from odradek.controller.zk.embedded.machine import Effects, Machine, Moment
-from odradek.controller.zk.embedded.records import Answer, Close, Message
-from odradek.controller.zk.embedded.state import Connection
-from odradek.controller.zk.embedded.transactions import Transaction
+from odradek.controller.zk.embedded.protocol.codes import PING_XID
+from odradek.controller.zk.embedded.protocol.encoding import encode
+from odradek.controller.zk.embedded.protocol.records import Answer, Close, Message
+from odradek.controller.zk.embedded.state.machine import Effects, Machine, Moment
+from odradek.controller.zk.embedded.state.server_state import Connection
+from odradek.controller.zk.embedded.state.transactions import Transaction
 from odradek.controller.zk.embedded.words import Counters
 from odradek.timer.clock import Clock
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from odradek.controller.zk.embedded.connection import Settings
 from odradek.controller.zk.embedded.java.migration import import_if_needed
-from odradek.controller.zk.embedded.machine import Limits, Machine
 from odradek.controller.zk.embedded.server import Server
-from odradek.controller.zk.embedded.sessions import Sessions, first_session_id
-from odradek.controller.zk.embedded.store import LOG_BYTES, FileStore, StoreError
+from odradek.controller.zk.embedded.state.machine import Limits, Machine
+from odradek.controller.zk.embedded.state.sessions import Sessions, first_session_id
+from odradek.controller.zk.embedded.storage.store import LOG_BYTES, FileStore, StoreError
 from odradek.timer.chance import Chance, SystemChance
 from odradek.timer.clock import Clock, SystemClock
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from dataclasses import dataclass, field
 
-from odradek.controller.zk.embedded.machine import Machine
+from odradek.controller.zk.embedded.state.machine import Machine
 
 # kazoo takes the digits at its beginning.
 VERSION = "3.9.5-odradek"

@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from tests.campaign.checker import Acknowledged, Found, History, Place, check
 from tests.campaign.production.plan import RECORDS_PER_TRANSACTION, TRANSACTIONAL, content, digest
 from tests.support.batches import iter_batches

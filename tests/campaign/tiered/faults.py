@@ -6,8 +6,8 @@ import random
 import signal
 from collections.abc import Callable
 
-from odradek.log._remote.opening import open_store
-from odradek.log._remote.store import StoreError
+from odradek.log.remote.store.interface import StoreError
+from odradek.log.remote.store.opening import open_store
 from odradek.network.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from tests.campaign.faults import Faults, Tools

@@ -11,12 +11,12 @@ import tempfile
 from collections import Counter
 from pathlib import Path
 
-from odradek.dev.processes import free_ports
-from odradek.log._remote.layout import Place, clusters, data_prefix, places, topics_with_data
-from odradek.log._remote.manifest_format import load
-from odradek.log._remote.opening import SETTING, open_store
-from odradek.log._remote.reader import Reader as StoreReader
-from odradek.log._remote.store import Store, StoreError
+from odradek.dev.children.child import free_ports
+from odradek.log.remote.manifest_format import load
+from odradek.log.remote.reader import Reader as StoreReader
+from odradek.log.remote.store.interface import Store, StoreError
+from odradek.log.remote.store.layout import Place, clusters, data_prefix, places, topics_with_data
+from odradek.log.remote.store.opening import SETTING, open_store
 from tests.campaign.checker import Acknowledged, Found, History, check
 from tests.campaign.run import SETTINGS
 from tests.campaign.tiered import loads

@@ -6,8 +6,8 @@ import json
 import fastavro
 import msgpack
 
-from odradek.broker.console.records._json_pieces import write_json
 from odradek.broker.console.records.avro import AvroSchema
+from odradek.broker.console.records.json_pieces import write_json
 from odradek.broker.console.records.messagepack import unpack
 from odradek.broker.console.records.values import as_json
 from tests.support.avro_schemas import doubling, record

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.names import parse_dir_name
-from odradek.log.files.offset_index import OffsetIndex
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
-from odradek.log.files.time_index import TimeIndex
-from odradek.log.files.txn_index import TransactionIndex
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, leader_epoch_checkpoint
+from odradek.log.segments.offset_index import OffsetIndex
+from odradek.log.segments.time_index import TimeIndex
+from odradek.log.segments.txn_index import TransactionIndex
 from odradek.network.protocol import uuids
 
 BASE_OFFSET = 1000

@@ -10,7 +10,7 @@ from odradek.network.sasl import jaas
 from odradek.network.sasl.scram_credential import ScramCredential
 from odradek.network.sasl.unsecured_token import UnsecuredValidator
 from odradek.network.tls.stores import pem_trust_store
-from odradek.spark_jobs._settings import options
+from odradek.spark_jobs.options import read
 from tests.fuzz.parsers.documents import document
 from tests.fuzz.parsers.stored import int64
 from tests.fuzz.parsers.texts import jaas_config
@@ -102,7 +102,7 @@ def spark_offsets(draw):
 
 
 def read_spark_offsets(data):
-    found = options._by_partition(data.decode(), "startingOffsets")
+    found = read._by_partition(data.decode(), "startingOffsets")
     return {f"{topic}-{partition}": int64(offset) for (topic, partition), offset in found.items()}
 
 
@@ -112,5 +112,5 @@ def spark_assignment(draw):
 
 def read_spark_assignment(data):
     """Spark drops the excess bits of a number."""
-    found = options._assignment(data.decode())
+    found = read._assignment(data.decode())
     return sorted({f"{topic}-{c_int32(n).value}" for topic, numbers in found.items() for n in numbers})

@@ -12,11 +12,11 @@ from kafka.record import MemoryRecords
 
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, control_type_of, iter_records
-from odradek.schemas._identity import Guid
-from odradek.spark_jobs.decode.columns import HEADERS_TYPE
-from odradek.spark_jobs.decode.decoder import Decoder
-from odradek.spark_jobs.encode.encoder import Columns, Headers, Slices, encode_batches
-from odradek.spark_jobs.encode.records import hash_keys
+from odradek.schemas.identity import Guid
+from odradek.spark_jobs.records.columns import HEADERS_TYPE
+from odradek.spark_jobs.records.decoder import Decoder
+from odradek.spark_jobs.records.encode_loop import hash_keys
+from odradek.spark_jobs.records.encoder import Columns, Headers, Slices, encode_batches
 from odradek.spark_jobs.schemas.framing import FrameError, message_path, take_apart
 from tests.fuzz.parsers import stored
 

@@ -3,16 +3,16 @@
 import struct
 from functools import partial
 
-from odradek.broker.config.keys import ConfigError
-from odradek.broker.security import acl_store
-from odradek.controller.zk import payloads
-from odradek.controller.zk.embedded.frames import StoreError
-from odradek.controller.zk.embedded.jute import JuteError
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.security.acl import store
+from odradek.controller.zk.embedded.protocol.jute import JuteError
+from odradek.controller.zk.embedded.storage.frames import StoreError
+from odradek.controller.zk.znodes import payloads
 from odradek.log.errors import LogError
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.oauthbearer import InvalidTokenError
 from odradek.network.tls.stores import TlsConfigError
-from odradek.spark_jobs._settings.options import OptionError
+from odradek.spark_jobs.options.read import OptionError
 from tests.fuzz.parsers import (
     log_files,
     settings,
@@ -278,7 +278,7 @@ STATE_TARGETS = {
     ),
     "znode-extended-acl-change": _znode(
         znode_contents.ACL_CHANGES,
-        acl_store.read_extended_notification,
+        store.read_extended_notification,
         "extendedAclChange",
         ValueError,
         # Kafka needs no version, converts other types, and ignores trailing text.
@@ -298,7 +298,7 @@ STATE_TARGETS = {
     ),
     "znode-acl-change": Target(
         znode_contents.acl_change,
-        acl_store.read_literal_notification,
+        store.read_literal_notification,
         ValueError,
         "Znodes.aclChange",
         # We strip spaces around the type.

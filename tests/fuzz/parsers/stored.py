@@ -6,12 +6,12 @@ import tempfile
 import zlib
 
 from odradek.log.files.checkpoint import OffsetCheckpoint
-from odradek.log.producers.producer_snapshot import decode_snapshot
+from odradek.log.producers.snapshot import decode_snapshot
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import iter_keys, iter_records, record_bytes
-from odradek.log.records.record_walk import walk_records
+from odradek.log.records.scan.record_walk import walk_records
 
 NOW = 1_700_000_000_000
 

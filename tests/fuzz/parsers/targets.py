@@ -2,21 +2,22 @@
 
 from functools import partial
 
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.console.records.avro import AvroError
 from odradek.broker.console.records.messagepack import MessagePackError
-from odradek.broker.security import kerberos_rules, principal_mapping
-from odradek.broker.telemetry.otlp import OtlpError
-from odradek.controller.zk.embedded.jute import JuteError
+from odradek.broker.monitoring.telemetry.otlp import OtlpError
+from odradek.broker.security import principal_mapping
+from odradek.broker.security.sasl import kerberos_rules
+from odradek.controller.zk.embedded.protocol.jute import JuteError
 from odradek.log.errors import CorruptCheckpointError, CorruptSnapshotError, LogError
-from odradek.network.java_regex.pattern import PatternError
+from odradek.network.inputs.java_regex import PatternError
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError
 from odradek.network.sasl.oauthbearer import parse_initial
 from odradek.network.tls.certificates import CertificateError, distinguished_name
 from odradek.network.tls.jks import JksError
-from odradek.spark_jobs.decode.decoder import CorruptBatchError
+from odradek.spark_jobs.records.decoder import CorruptBatchError
 from odradek.spark_jobs.schemas.framing import FrameError
 from tests.fuzz.parsers import console, spark, stored, telemetry, texts, tls, wire
 from tests.fuzz.parsers.harness import Target

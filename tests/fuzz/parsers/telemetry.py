@@ -5,7 +5,7 @@ from itertools import accumulate
 
 from opentelemetry.proto.metrics.v1.metrics_pb2 import MetricsData
 
-from odradek.broker.telemetry import otlp
+from odradek.broker.monitoring.telemetry import otlp
 
 _USUAL = {"resource_metrics", "resource", "scope_metrics", "metrics", "data_points", "attributes", "key", "value"}
 

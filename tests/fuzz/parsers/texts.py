@@ -3,11 +3,11 @@
 import re
 import struct
 
-from odradek.broker.security.kerberos_rules import PrincipalRules
 from odradek.broker.security.principal_mapping import PrincipalMapper
+from odradek.broker.security.sasl.kerberos_rules import PrincipalRules
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.java_values import parse_double, trim
-from odradek.network.java_regex.pattern import compile_java
+from odradek.network.inputs.java_regex import compile_java
 from odradek.network.sasl import jaas, scram
 from odradek.network.sasl.plain import PlainServer
 

@@ -3,9 +3,9 @@
 import importlib
 import pkgutil
 
-from odradek.broker.requests.produce_outline import has_more_than
-from odradek.controller.zk.embedded import codes, decoding, records
-from odradek.controller.zk.embedded.jute import Reader
+from odradek.broker.requests.produce.outline import has_more_than
+from odradek.controller.zk.embedded.protocol import codes, decoding, records
+from odradek.controller.zk.embedded.protocol.jute import Reader
 from odradek.network.protocol import messages
 from odradek.network.protocol.api import API
 from odradek.network.protocol.header import decode_request_header

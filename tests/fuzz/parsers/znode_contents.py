@@ -2,9 +2,9 @@
 
 from dataclasses import astuple
 
-from odradek.broker.security.acls import decode_entries
-from odradek.broker.security.tokens import token
-from odradek.controller.zk import payloads
+from odradek.broker.security import token
+from odradek.broker.security.acl.bindings import decode_entries
+from odradek.controller.zk.znodes import payloads
 from odradek.network.protocol import uuids
 from tests.fuzz.znodes import _ACL, _BROKER, _TOKEN, _TOPIC
 

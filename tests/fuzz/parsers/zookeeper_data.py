@@ -3,12 +3,13 @@
 import zlib
 from operator import attrgetter
 
-from odradek.controller.zk.embedded import acls, codes
 from odradek.controller.zk.embedded.java.replay import Replay
 from odradek.controller.zk.embedded.java.snapshot import Snapshot, read_snapshot
 from odradek.controller.zk.embedded.java.transaction_log import read_log
-from odradek.controller.zk.embedded.tree import Node
-from odradek.controller.zk.multi_read import MultiRead
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.controller.zk.embedded.state import acls
+from odradek.controller.zk.embedded.state.tree import Node
+from odradek.controller.zk.kazoo.multi_read import MultiRead
 from tests.fuzz.parsers.log_files import written
 from tests.fuzz.parsers.wire import jute_fields, leaves
 

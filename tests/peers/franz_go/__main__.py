@@ -15,8 +15,8 @@ import sys
 import tempfile
 from pathlib import Path
 
+from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest

@@ -5,8 +5,8 @@ import random
 
 import pytest
 
-from odradek._registry.formats.operations import parse, reasons
-from odradek._registry.formats.values import MAX_REASONS, InvalidSchemaError, Source
+from odradek.registry.formats.operations import parse, reasons
+from odradek.registry.formats.values import MAX_REASONS, InvalidSchemaError, Source
 from tests.registry.formats.avro_pairs import pair
 from tests.support.avro_schemas import doubling, record
 

@@ -7,9 +7,9 @@ from collections import Counter
 
 import pytest
 
-from odradek._registry.formats.avro_schema import AvroSchema
-from odradek._registry.formats.operations import parse, reasons
-from odradek._registry.formats.values import InvalidSchemaError, Source
+from odradek.registry.formats.avro_schema import AvroSchema
+from odradek.registry.formats.operations import parse, reasons
+from odradek.registry.formats.values import InvalidSchemaError, Source
 from tests.applications.packages import java_program
 from tests.registry.formats.avro_pairs import pair
 

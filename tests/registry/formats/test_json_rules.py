@@ -6,8 +6,8 @@ import random
 import jsonschema
 import pytest
 
-from odradek._registry.formats.operations import reasons
-from odradek._registry.formats.values import Source
+from odradek.registry.formats.operations import reasons
+from odradek.registry.formats.values import Source
 from tests.registry.formats.json_pairs import DRAFTS, pair, value
 
 STRING, INTEGER, NULL = {"type": "string"}, {"type": "integer"}, {"type": "null"}

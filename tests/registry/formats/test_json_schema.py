@@ -5,8 +5,8 @@ import socket
 
 import pytest
 
-from odradek._registry.formats.operations import parse, reasons
-from odradek._registry.formats.values import MAX_NESTING, InvalidSchemaError, Source
+from odradek.registry.formats.operations import parse, reasons
+from odradek.registry.formats.values import MAX_NESTING, InvalidSchemaError, Source
 
 
 def source(schema, **references):

@@ -10,9 +10,9 @@ import tempfile
 
 import pytest
 
-from odradek._registry.formats import operations
-from odradek._registry.formats.pool import Pool
-from odradek._registry.formats.values import (
+from odradek.registry.formats import operations
+from odradek.registry.formats.pool import Pool
+from odradek.registry.formats.values import (
     MAX_NESTING,
     MAX_SCHEMA_BYTES,
     InvalidSchemaError,
@@ -21,7 +21,7 @@ from odradek._registry.formats.values import (
     TooExpensiveError,
     UnavailableError,
 )
-from odradek.schemas.registry import MAX_REFERENCES
+from odradek.schemas.registry.client import MAX_REFERENCES
 
 INT, LONG = Source("AVRO", '"int"'), Source("AVRO", '"long"')
 PROTO = Source(
@@ -176,7 +176,7 @@ def test_closing_fails_the_call_in_progress_and_later_ones(run):
 
 
 def test_the_server_loads_no_schema_library():
-    program = "import sys, odradek._registry.formats.pool; print(*sys.modules)"
+    program = "import sys, odradek.registry.formats.pool; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()
-    assert "odradek._registry.formats.pool" in loaded
+    assert "odradek.registry.formats.pool" in loaded
     assert {"google.protobuf", "grpc_tools", "jsonschema", "fastavro"}.isdisjoint(loaded)

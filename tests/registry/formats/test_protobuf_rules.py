@@ -6,10 +6,10 @@ import pytest
 from google.protobuf import message_factory, unknown_fields
 from google.protobuf.message import DecodeError, Message
 
-from odradek._registry.formats.operations import reasons
-from odradek._registry.formats.values import Source
-from odradek.schemas.protobuf import compile_schema
-from odradek.schemas.registry import Schema
+from odradek.registry.formats.operations import reasons
+from odradek.registry.formats.values import Source
+from odradek.schemas.protobuf.schema import compile_schema
+from odradek.schemas.registry.client import Schema
 from tests.registry.formats.protobuf_files import fill, versions
 
 

@@ -6,12 +6,12 @@ import random
 import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
-from odradek._registry.formats.operations import parse, reasons, serialized
-from odradek._registry.formats.values import MAX_NESTING, InvalidSchemaError, Source
-from odradek.schemas.protobuf import compile_schema, message_paths
-from odradek.schemas.protobuf_files import MAIN, _compiled
-from odradek.schemas.protobuf_imports import built_in
-from odradek.schemas.registry import Schema
+from odradek.registry.formats.operations import parse, reasons, serialized
+from odradek.registry.formats.values import MAX_NESTING, InvalidSchemaError, Source
+from odradek.schemas.protobuf.files import MAIN, _compiled
+from odradek.schemas.protobuf.imports import built_in
+from odradek.schemas.protobuf.schema import compile_schema, message_paths
+from odradek.schemas.registry.client import Schema
 from tests import sized
 from tests.registry.formats.protobuf_files import OPTIONS, varied
 

@@ -6,7 +6,7 @@ No record may be lost that is sent to a lost or frozen leader, or to one that kn
 
 from collections import Counter
 
-from odradek.broker.replication._leader.deadlines import HOLD_MS, LEASE_MS
+from odradek.broker.replication.leader.deadlines import HOLD_MS, LEASE_MS
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.isolated.site import CONFIG, IsolatedSite, PatientWriter
 from tests.simulation.planned.site import BROKERS

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from types import SimpleNamespace
 
-from odradek.controller.event_manager import ControllerState
+from odradek.controller.events.manager import ControllerState
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.isolated.site import IsolatedSite, PatientWriter

@@ -2,12 +2,12 @@
 
 import pytest
 
-from odradek.broker.replication._leader import isolation
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.requests._fetch.readers import ClientReader
+from odradek.broker.replication.leader import isolation
+from odradek.broker.requests.fetch.readers import ClientReader
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.protocol._machine_tags import Machine
 from odradek.network.protocol.errors import ErrorCode as E
+from odradek.network.protocol.machine_tags import Machine
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.heartbeat import HeartbeatRequest
 from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol

@@ -5,13 +5,13 @@ from itertools import count
 import pytest
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
-from odradek.broker.replication._leader import isolation
+from odradek.broker.replication.leader import isolation
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import MARK, Isolated, carried
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
+from odradek.network.protocol.replica_tags import MARK, Isolated, carried
 from tests.simulation.isolated.scripted import is_closed
 from tests.simulation.real.scripted_site import TP
 from tests.simulation.real.test_holds import LATEST

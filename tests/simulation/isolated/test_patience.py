@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.broker.replication._leader import isolation
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
+from odradek.broker.replication.leader import isolation
 from odradek.controller.controller import Controller
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import ConnectionFailed

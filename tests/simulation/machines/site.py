@@ -1,9 +1,9 @@
 """One partition on three machines, whose first brokers are 1, 2 and 3."""
 
-from odradek.controller.zk import paths
-from odradek.controller.zk._machines import write_machine
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.payloads import decode_topic
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.machines import write_machine
+from odradek.controller.zk.znodes.payloads import decode_topic
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

@@ -6,8 +6,8 @@ from collections import Counter
 
 import pytest
 
-from odradek.controller.zk import paths
 from odradek.controller.zk.ops import Delete
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.simulation.commands import simulate
 from tests.simulation.machines.site import BROKERS, MachineSite

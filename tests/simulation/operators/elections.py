@@ -6,8 +6,8 @@ import json
 from collections import Counter
 from dataclasses import dataclass, field
 
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import PartitionState, decode_controller
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import PartitionState, decode_controller
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.operators.model import Batch, Topic
 from tests.simulation.operators.replicas import Replicas

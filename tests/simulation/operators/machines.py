@@ -9,7 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from random import Random
 
-from odradek.controller import _portions
+from odradek.controller.events import portions as _portions
 from odradek.controller.zk.ops import Delete
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken

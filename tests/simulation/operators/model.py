@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_config, decode_topic
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_config, decode_topic
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import Record, iter_records
 from odradek.log.topic_partition import TopicPartition

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from odradek.broker.replication._health import doubts
-from odradek.broker.replication._repair import gaps
-from odradek.broker.replication._replica.acknowledged import Acknowledged
-from odradek.broker.replication.follower._truncation import Truncation
-from odradek.controller._eligibility import Ballot, Verdict
+from odradek.broker.replication.follower.truncation.decision import Truncation
+from odradek.broker.replication.health import doubts
+from odradek.broker.replication.repair import gaps
+from odradek.broker.replication.replica.acknowledged import Acknowledged
+from odradek.controller.elections.eligibility import Ballot, Verdict
 from odradek.log.cleaner.transactions import CleanedTransactions
 from tests.simulation.invariants import Invariant
 from tests.simulation.operators.run import run

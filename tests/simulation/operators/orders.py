@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from random import Random
 
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_controller
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_controller
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import (

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 from random import Random
 
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_topic
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_topic
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.operators.clients import Consumer, LastConsumer, Writer

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from odradek.broker.config import topic_keys
+from odradek.broker.config.keys import topic
 from tests import sized
 from tests.simulation.commands import simulate
 from tests.simulation.operators.mutations import MUTATIONS
@@ -20,7 +20,7 @@ NEED_A_FEATURE = {
 
 
 def test_every_topic_config_is_drawn():
-    assert {key.name for key in topic_keys._KEYS} - {*DECISIVE, *OTHERS, UNCLEAN} == NEED_A_FEATURE
+    assert {key.name for key in topic._KEYS} - {*DECISIVE, *OTHERS, UNCLEAN} == NEED_A_FEATURE
 
 
 def test_a_few_seeds_pass():

@@ -1,10 +1,10 @@
 """Mutants of the drain: `python -m tests.simulation.planned.mutations [--seeds N] [NAME...]`."""
 
-from odradek.broker.replication._leader import drains
-from odradek.broker.replication._replica import events, machine
-from odradek.broker.replication._replica.state import Role
-from odradek.controller import _drains
-from odradek.network.protocol._replica_tags import DrainOutcome
+from odradek.broker.replication.leader import drains
+from odradek.broker.replication.replica import events, machine
+from odradek.broker.replication.replica.state import Role
+from odradek.controller.events import drains as _drains
+from odradek.network.protocol.replica_tags import DrainOutcome
 from tests.simulation.invariants import Invariant
 from tests.simulation.planned.run import run
 from tests.simulation.planted import Mutations

@@ -6,9 +6,9 @@ Without a crash, every acknowledged record stays and no refused one is stored. A
 from collections import Counter
 from itertools import product
 
-from odradek.broker.replication._replica.state import Drain
-from odradek.controller._drains import DRAIN_MS, EXPECT_MS, Drains
-from odradek.controller.zk import paths
+from odradek.broker.replication.replica.state import Drain
+from odradek.controller.events.drains import DRAIN_MS, EXPECT_MS, Drains
+from odradek.controller.zk.znodes import paths
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.planned.site import BROKERS, PlannedSite
 from tests.simulation.planned.writers import Newcomers, Writer

@@ -1,8 +1,8 @@
 """One partition with three replicas on four brokers, and the orders that replace its leader."""
 
-from odradek.broker.replication._replica.state import Drain
-from odradek.controller.zk import paths
+from odradek.broker.replication.replica.state import Drain
 from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

@@ -7,20 +7,18 @@ from functools import partial
 import pytest
 
 from odradek.broker.api import leader_and_isr
-from odradek.broker.replication._leader import drains
-from odradek.broker.replication._replica.state import Drain
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
-from odradek.broker.requests._produce import appending
-from odradek.broker.turns import produce
-from odradek.controller import _portions
-from odradek.controller._drains import Drains
-from odradek.controller.channel_manager import BrokerChannel
-from odradek.controller.event_manager import ControllerState
-from odradek.controller.zk import paths
+from odradek.broker.replication.leader import drains
+from odradek.broker.replication.replica.state import Drain
+from odradek.broker.requests.produce import appending, turn
+from odradek.controller.channel.manager import BrokerChannel
+from odradek.controller.events import portions
+from odradek.controller.events.drains import Drains
+from odradek.controller.events.manager import ControllerState
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.payloads import encode_reassignment
-from odradek.network.protocol._replica_tags import MARK
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import encode_reassignment
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -32,6 +30,7 @@ from odradek.network.protocol.messages.create_topics import (
     CreatableTopic,
     CreateTopicsRequest,
 )
+from odradek.network.protocol.replica_tags import MARK
 from tests.simulation.planned.run import CONFIG
 from tests.simulation.planned.site import PlannedSite
 from tests.simulation.planned.writers import Writer
@@ -215,7 +214,7 @@ def test_a_rebalance_elects_without_a_drain_under_a_leader_of_an_earlier_release
 
 
 def test_one_check_hands_everything_over_in_portions_while_producers_write(site):
-    site.patch(_portions, "SIZE", 2)
+    site.patch(portions, "SIZE", 2)
     other = CreatableTopic(name="other", num_partitions=-1, replication_factor=-1)
     other.assignments = [CreatableReplicaAssignment(partition_index=each, broker_ids=[2, 1]) for each in range(6)]
     site.ask(4, CreateTopicsRequest(topics=[other], timeout_ms=3_000), 4)
@@ -393,11 +392,11 @@ def test_a_drain_refuses_nothing(site):
     assert site.served() == [b"acks=0", b"unheld"]
 
 
-@pytest.mark.parametrize("path", [produce, appending], ids=["event loop", "handler"])
+@pytest.mark.parametrize("path", [turn, appending], ids=["event loop", "handler"])
 def test_a_write_that_was_admitted_before_the_drain_reaches_the_successor(site, path):
     """The event loop stands still with its write, so the drain is ordered first, and a handler is slow to begin it."""
     if path is appending:
-        site.patch(produce, "_REQUEST_BYTES", 0)
+        site.patch(turn, "_REQUEST_BYTES", 0)
     site.delay(path, "append", 300)
     site.delay(leader_and_isr, "_take_plan", 100, lambda call, _: call.broker.broker_id == 1)
     order = site.order_election()

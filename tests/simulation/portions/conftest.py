@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 import pytest
 
-from odradek.controller import _portions
-from odradek.controller.channel_manager import BrokerChannel
-from odradek.controller.zk import paths
+from odradek.controller.channel.manager import BrokerChannel
+from odradek.controller.events import portions
+from odradek.controller.zk.znodes import paths
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -97,7 +97,7 @@ def start(tmp_path, caplog):
         )
         site = ManyPartitions(stack.enter_context(Cluster(0, tmp_path, 4, config)), Counter())
         site.caplog, site.partitions = caplog, [TP]
-        site.patch(_portions, "SIZE", 4)
+        site.patch(portions, "SIZE", 4)
         site.install(order)
         for partition in site.create_topic_of("idle", QUIET):
             site.touch(partition)

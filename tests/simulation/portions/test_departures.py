@@ -8,14 +8,15 @@ import pytest
 
 from odradek.broker.api import update_metadata
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
-from odradek.broker.replication._leader import isr_changes
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
+from odradek.broker.replication.leader import isr_changes
 from odradek.broker.replication.replica_manager import ReplicaManager
-from odradek.controller import _portions, controller
-from odradek.controller._ballots import Ballots
-from odradek.controller.zk import paths
+from odradek.controller import controller
+from odradek.controller.elections.ballots import Ballots
+from odradek.controller.events import portions as _portions
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.payloads import NO_LEADER
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import NO_LEADER
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tests.simulation.real.scripted_site import TP

@@ -7,9 +7,9 @@ import pytest
 
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
-from odradek.controller import _series
-from odradek.controller._drains import Drains
-from odradek.controller.zk import paths
+from odradek.controller.events import series
+from odradek.controller.events.drains import Drains
+from odradek.controller.zk.znodes import paths
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
@@ -24,7 +24,7 @@ def drains_of(site):
     sizes, begin = [], Drains.begin
 
     def count(drains, plan, reply=None):
-        if isinstance(plan, _series.Series):
+        if isinstance(plan, series.Series):
             sizes.append(len(plan.portion))
         return begin(drains, plan, reply)
 
@@ -114,7 +114,7 @@ def test_the_rest_drains_together_after_a_portion_that_a_broker_leaves_unanswere
 def test_and_after_its_patience(start, timeout_ms, patience_ms):
     site = start(settings={"controller.socket.timeout.ms": str(timeout_ms)})
     sizes = drains_of(site)
-    site.patch(_series, "PATIENCE_MS", patience_ms)
+    site.patch(series, "PATIENCE_MS", patience_ms)
     slow_roles(site, 300)
     site.stop(1)
     assert (set(sizes[:-1]), sizes[-1] > 4, sum(sizes), warnings(site)) == ({4}, True, 25, [])
@@ -148,7 +148,7 @@ def test_a_whole_cluster_stops_without_waiting_for_portions(site):
 def test_a_leader_shrinks_an_isr_that_still_has_the_stopping_broker(start):
     site = start(settings={"replica.lag.time.max.ms": "1000"})
     last = TopicPartition("idle", 1)
-    site.patch(_series.Series, "_steps", lambda *_: iter([True]))  # the stop comes to no partition
+    site.patch(series.Series, "_steps", lambda *_: iter([True]))  # the stop comes to no partition
     order_stop(site, 1)
     site.manager(3).fetchers.remove([last])
     request = wire.produce_request(last.topic, wire.batch([b"x"]), partition=last.partition)

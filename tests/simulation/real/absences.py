@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_controller
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_controller
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import ZOOKEEPER, Cluster
 from tests.simulation.real.history import History

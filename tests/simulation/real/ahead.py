@@ -6,10 +6,10 @@ from collections import Counter
 from random import Random
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
-from odradek.broker.requests import _read_ahead
-from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
+from odradek.broker.requests import read_ahead
+from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.server.request import Request
+from odradek.network.server.requests.request import Request
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.ahead_clients import (
     AheadClient,
@@ -52,7 +52,7 @@ class AheadScenario:
         if rng.random() < 0.25:
             cluster.config = {DEPTH: str(rng.randint(2, 7))} | cluster.config
         if rng.random() < 0.25:
-            cluster.patch(_read_ahead, "MAX_BYTES", 50_000)  # about eight requests
+            cluster.patch(read_ahead, "MAX_BYTES", 50_000)  # about eight requests
         cluster.net.taps.append(self)
         cluster.runtime.watchers.append(self._count_changes)
 

@@ -6,9 +6,9 @@ from collections import Counter
 from random import Random
 from typing import Any, NamedTuple
 
-from odradek.broker.turns.produce import _BATCH_BYTES
-from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
-from odradek.log.records.compression import Codec
+from odradek.broker.requests.produce.turn import _BATCH_BYTES
+from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import ConnectionFailed, RequestTimedOut

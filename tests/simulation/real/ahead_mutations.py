@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.broker.groups.offsets.group_offsets import GroupOffsets
-from odradek.broker.requests._produce import waiting
-from odradek.broker.turns.produce import ProduceGroups
-from odradek.network.server._flow import Flow
+from odradek.broker.coordinators.groups.group_offsets import GroupOffsets
+from odradek.broker.requests.produce import waiting
+from odradek.broker.requests.produce.turn import ProduceGroups
+from odradek.network.server.connections.flow import Flow
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch
 

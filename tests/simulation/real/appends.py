@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from odradek.broker.coordinator.internal_topic import InternalTopic
+from odradek.broker.coordinators.internal_topic import InternalTopic
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.real.substitutes import Patch

@@ -11,12 +11,12 @@ from typing import Any
 
 import greenlet
 
-from odradek.broker import _succession
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC, partition_for
-from odradek.broker.server import BrokerServer
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import PartitionState, decode_partition_state
+from odradek.broker.server import succession
+from odradek.broker.server.broker_server import BrokerServer
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import PartitionState, decode_partition_state
 from odradek.log.management import manager as log_manager
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SeededChance
@@ -242,9 +242,9 @@ class Cluster:
         self.zookeeper = ZooKeeperModel(SystemClock())
         self._starts.install(patch)
         patch(SERVER, "_halt", self._halt)
-        patch(_succession, "LifeNote", LifeNotes(self.disk))
-        patch(_succession, "boot_id", lambda: "simulation")
-        patch(_succession, "CRASH_LOOP_MS", CRASH_LOOP_MS)
+        patch(succession, "LifeNote", LifeNotes(self.disk))
+        patch(succession, "boot_id", lambda: "simulation")
+        patch(succession, "CRASH_LOOP_MS", CRASH_LOOP_MS)
         patch(log_manager, "raise_descriptor_limit", lambda: self.descriptors)
         return self
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from random import Random
 
-from odradek.broker.groups.migration import Migration
+from odradek.broker.coordinators.groups.consumer.migration import Migration
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real import migrants

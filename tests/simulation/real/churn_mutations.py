@@ -6,11 +6,11 @@ from dataclasses import replace
 from typing import Any
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.broker.groups.consumer import changes, membership
-from odradek.broker.groups.offsets._topic_ids import TopicIds
-from odradek.broker.groups.offsets.group_offsets import GroupOffsets
-from odradek.broker.groups.records import keys
-from odradek.broker.transactions import records
+from odradek.broker.coordinators.groups.consumer import changes, membership
+from odradek.broker.coordinators.groups.group_offsets import GroupOffsets
+from odradek.broker.coordinators.groups.offsets.topic_ids import TopicIds
+from odradek.broker.coordinators.groups.records import keys
+from odradek.broker.coordinators.transactions import records
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch

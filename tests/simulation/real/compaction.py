@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from odradek.broker.replication._repair.peers import Peers
-from odradek.broker.replication.follower import _deletions
-from odradek.broker.replication.follower._deletions import Deletions
+from odradek.broker.replication.follower.truncation import deletions
+from odradek.broker.replication.follower.truncation.deletions import Deletions
 from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.repair.peers import Peers
+from odradek.log.cleaner.compacted import removals_of
 from odradek.log.errors import CorruptRecordError
-from odradek.log.partition._compacted import removals_of
 from odradek.log.records.record import iter_records
-from odradek.network.protocol._replica_tags import MARK, HeldBack, carried
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
     ReassignableTopic,
 )
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.network.protocol.replica_tags import MARK, HeldBack, carried
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.ledger import BROKERS, TABLE, script
 from tests.support.batches import iter_batches
@@ -163,7 +163,7 @@ def a_copy_knows_which_tombstones_its_source_has_removed(site):
     site.wipe(2)
     site.start(2)
     site.wait_in_sync()
-    site.patch(_deletions, "_is_stale", lambda *_: False)
+    site.patch(deletions, "_is_stale", lambda *_: False)
     site.stop(1, 3)
     site.cluster.disk.put(site.cluster.brokers[3].directory, earlier)
     site.start(3)

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.broker.groups.consumer import changes, coordinator, membership
-from odradek.broker.groups.consumer.changes import SetCurrent, SetEpoch, SetMember, SetTarget, SetTargetEpoch
-from odradek.broker.groups.consumer.coordinator import ConsumerGroupCoordinator
-from odradek.broker.groups.consumer.group import ConsumerGroup
-from odradek.broker.groups.consumer.reconciliation import reconcile
-from odradek.broker.groups.consumer.update import Update
-from odradek.broker.groups.records import keys
+from odradek.broker.coordinators.groups.consumer import changes, coordinator, membership
+from odradek.broker.coordinators.groups.consumer.changes import (
+    SetCurrent,
+    SetEpoch,
+    SetMember,
+    SetTarget,
+    SetTargetEpoch,
+)
+from odradek.broker.coordinators.groups.consumer.coordinator import ConsumerGroupCoordinator
+from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
+from odradek.broker.coordinators.groups.consumer.reconciliation import reconcile
+from odradek.broker.coordinators.groups.consumer.update import Update
+from odradek.broker.coordinators.groups.records import keys
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.controller.zk.payloads import PartitionState
+from odradek.controller.zk.znodes.payloads import PartitionState
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import decode_response
-from odradek.network.server.request import Request
+from odradek.network.server.requests.request import Request
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.history import History
 from tests.simulation.real.runtime import Process

@@ -5,13 +5,13 @@ from __future__ import annotations
 from itertools import count
 from typing import Any
 
-from odradek.broker.groups.records._commit_series import CommitSeries
-from odradek.broker.groups.records.offset_batches import offsets_batch
-from odradek.broker.requests._offset_commit.decisions import Decisions
-from odradek.broker.requests._offset_commit.storing import Commits
-from odradek.broker.requests._offset_commit.wire import from_message, parse_commit
-from odradek.broker.requests._produce.routes import Routes
-from odradek.log.partition import _leader_appends
+from odradek.broker.coordinators.groups.records.commit_series import CommitSeries
+from odradek.broker.coordinators.groups.records.offset_batches import offsets_batch
+from odradek.broker.requests.offset_commit.decisions import Decisions
+from odradek.broker.requests.offset_commit.storing import Commits
+from odradek.broker.requests.offset_commit.wire import from_message, parse_commit
+from odradek.broker.requests.produce.routes import Routes
+from odradek.log.partition import leader_appends
 from odradek.network.protocol.uuids import ZERO_UUID
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster
@@ -24,7 +24,7 @@ class KeptDecisions:
     def __init__(self, cluster: Cluster, history: History) -> None:
         self._history = history
         self._stale: list[str] = []
-        current, write_leading = Routes.current, _leader_appends._write_leading
+        current, write_leading = Routes.current, leader_appends._write_leading
 
         def checked_routes(routes: Routes) -> Routes:
             found = current(routes)
@@ -36,7 +36,7 @@ class KeptDecisions:
             return write_leading(log, run, batches, leader_epoch)
 
         cluster.patch(Routes, "current", checked_routes)
-        cluster.patch(_leader_appends, "_write_leading", checked_write)
+        cluster.patch(leader_appends, "_write_leading", checked_write)
         self._watch_commits(cluster)
 
     def _watch_commits(self, cluster: Cluster) -> None:

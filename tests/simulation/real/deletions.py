@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
-from odradek.controller.zk import paths
-from odradek.controller.zk._eligible import eligibility_path
-from odradek.controller.zk._registrations import REGISTRATIONS
 from odradek.controller.zk.ops import Delete, SetData
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.eligible import eligibility_path
+from odradek.controller.zk.znodes.registrations import REGISTRATIONS
 from odradek.log.files.checkpoint import checked_text
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.files import File

@@ -12,7 +12,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from odradek.log.partition import _read_checks
+from odradek.log.partition.local import read_checks
 from tests.simulation.real.files import Directory, File, Node
 from tests.support.platforms import path_of
 
@@ -66,7 +66,7 @@ class Disk:
         self._register(self._root, self._tree)
         for name in filter(partial(hasattr, os), _CALLS):
             patch(os, name, partial(self._call, name))
-        patch(_read_checks, "is_cached", self._is_cached)
+        patch(read_checks, "is_cached", self._is_cached)
 
     def _is_cached(self, fd: int, position: int, size: int) -> bool:
         if not self.evicted or (path := _path_of(fd)) not in self.evicted:

@@ -18,10 +18,10 @@ from functools import partial, update_wrapper
 from types import FrameType
 from typing import Any
 
-from odradek.log._disk import path_of, watched, watched_read
-from odradek.log.files._batch_scan import BatchScan
-from odradek.log.files._order import check_batches
-from odradek.log.partition._segment_check import SegmentCheck
+from odradek.log.integrity.segment_check import SegmentCheck
+from odradek.log.segments.batch_scan import BatchScan
+from odradek.log.segments.header_checks import check_batches
+from odradek.platform.disk import path_of, watched, watched_read
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.runtime import Task

@@ -8,10 +8,10 @@ from __future__ import annotations
 from itertools import permutations
 from pathlib import Path
 
-from odradek.broker import server
-from odradek.controller._eligibility import BRIEF_WAIT_MS
-from odradek.controller.zk import paths
-from odradek.controller.zk._registrations import REGISTRATIONS
+from odradek.broker.server import broker_server
+from odradek.controller.elections.eligibility import BRIEF_WAIT_MS
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.registrations import REGISTRATIONS
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.files import File
 from tests.simulation.real.lost_data import SCRIPTS, script
@@ -80,8 +80,8 @@ def retention_before_the_registration_is_no_loss(site):
     site.cluster.runtime.run_for(1_000)  # past the first check
     site.delete_records(30)
     site.stop(3, 2, 1)
-    register, size = server.register, site.log(1).size
-    site.patch(server, "register", lambda *arguments: site.cluster.runtime.sleep(1_000) or register(*arguments))
+    register, size = broker_server.register, site.log(1).size
+    site.patch(broker_server, "register", lambda *arguments: site.cluster.runtime.sleep(1_000) or register(*arguments))
     site.start(1)
     assert site.log(1).size < size
     _leads_within(site, 1, 2_000)

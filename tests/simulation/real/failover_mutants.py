@@ -7,22 +7,25 @@ from dataclasses import replace
 from odradek.broker.api import update_metadata
 from odradek.broker.replication import become_leader_or_follower
 from odradek.broker.replication import partition as partitions
-from odradek.broker.replication._leader import isr_changes as proposals
-from odradek.broker.replication._leader import partition_reads
-from odradek.broker.replication.follower import _alignment
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
-from odradek.broker.replication.follower.truncation_target import Truncation
+from odradek.broker.replication.follower.truncation import alignment
+from odradek.broker.replication.follower.truncation.target import Truncation
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent
 from odradek.broker.replication.isr.state import CommittedIsr, IsrPhase, PendingExpandIsr, PendingShrinkIsr
+from odradek.broker.replication.leader import isr_changes as proposals
+from odradek.broker.replication.leader import partition_reads
 from odradek.broker.replication.partition import Partition
-from odradek.controller import isr_changes, leader_election_rules, partition_state_machine, replica_state_machine
 from odradek.controller.context import ControllerContext
 from odradek.controller.controller import Controller
-from odradek.controller.leader_election_rules import Election
-from odradek.controller.reassignment import Reassignment
-from odradek.controller.zk.access import UNFENCED, ZnodeAccess
-from odradek.controller.zk.payloads import PartitionState
-from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.controller.elections import rules
+from odradek.controller.elections.rules import Election
+from odradek.controller.partitions import isr_changes
+from odradek.controller.partitions.reassignment import Reassignment
+from odradek.controller.state_machines import partitions as partition_state_machine
+from odradek.controller.state_machines import replicas
+from odradek.controller.zk.znodes.access import UNFENCED, ZnodeAccess
+from odradek.controller.zk.znodes.payloads import PartitionState
+from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutant
@@ -77,7 +80,7 @@ def controlled_shutdown_ignores_the_isr(patch):
 
 @mutation(Invariant.LEADER_EPOCH, failovers.the_leader_is_killed_while_the_next_replica_is_behind)
 def elections_do_not_raise_the_leader_epoch(patch):
-    patch.setattr(leader_election_rules, "_elected", lambda state, leader, isr: replace(state, leader=leader, isr=isr))
+    patch.setattr(rules, "_elected", lambda state, leader, isr: replace(state, leader=leader, isr=isr))
 
 
 @mutation(Invariant.CLEAN_ELECTION, failovers.the_replicas_are_killed_one_after_the_other)
@@ -87,7 +90,7 @@ def the_last_isr_member_is_removed(patch):
             changes["isr"] = ()
         return replace(state, **changes)
 
-    patch.setattr(replica_state_machine, "replace", forgetful)
+    patch.setattr(replicas, "replace", forgetful)
 
 
 @mutation(Invariant.ISR_DEPARTURE, failovers.the_replicas_are_killed_one_after_the_other)
@@ -95,7 +98,7 @@ def dead_replicas_stay_in_the_isr(patch):
     def keep(self, partitions):
         return {each: self._context.leadership[each] for each in partitions if each in self._context.leadership}
 
-    patch.setattr(replica_state_machine.ReplicaStateMachine, "_remove_from_isr", keep)
+    patch.setattr(replicas.ReplicaStateMachine, "_remove_from_isr", keep)
 
 
 @mutation(Invariant.REASSIGNMENT, failovers.a_reassignment_waits_for_its_new_replica)
@@ -260,7 +263,7 @@ def a_follower_takes_its_log_end_for_the_high_watermark(patch):
 
 @mutation(Invariant.REPLICAS_RECOVER, failovers.a_former_leader_returns_with_an_uncommitted_tail)
 def a_follower_keeps_what_its_leader_does_not_have(patch):
-    patch.setattr(_alignment, "truncation_target", lambda log, offset, leader: Truncation(log.log_end_offset, True))
+    patch.setattr(alignment, "truncation_target", lambda log, offset, leader: Truncation(log.log_end_offset, True))
 
 
 @mutation(Invariant.REPLICAS_RECOVER, failovers.a_former_leader_returns_with_an_uncommitted_tail)

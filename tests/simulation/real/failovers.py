@@ -9,8 +9,8 @@ from __future__ import annotations
 from functools import wraps
 from types import SimpleNamespace
 
-from odradek.controller.zk import paths
 from odradek.controller.zk.ops import Delete, SetData
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

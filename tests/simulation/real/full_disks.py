@@ -10,12 +10,12 @@ from types import SimpleNamespace
 from zlib import crc32
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.replication._health.reports import Reporter
+from odradek.broker.replication.health.reports import Reporter
 from odradek.broker.replication.partition import Partition
-from odradek.log._directory import reserves
-from odradek.log.cleaner import _loans
-from odradek.log.management._preallocations import Preallocations
-from odradek.log.records.validation import AppendOrigin
+from odradek.log.cleaner import loans
+from odradek.log.directory import reserves
+from odradek.log.management.preallocations import Preallocations
+from odradek.log.records.validation.appends import AppendOrigin
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.stories import STORIES, Repertoire
 from tests.simulation.real.substitutes import simulate_all_locks
@@ -47,7 +47,7 @@ class FullDisks:
         """The brokers that have ever had too little room for the coordinators."""
         simulate_all_locks(cluster.patch)  # an append takes the lock of the directories' states
         cluster.patch(reserves, "file_system_name", lambda _: "simulated")
-        for module in (reserves, _loans):
+        for module in (reserves, loans):
             cluster.patch(module, "sync_file_system", lambda _: None)
         cluster.patch(Preallocations, "measure", lambda _: 0)
         cluster.patch(os, "statvfs", self._statvfs)

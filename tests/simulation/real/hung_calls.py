@@ -12,9 +12,8 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-from odradek.log import _disk
-from odradek.log._directory import watch
-from odradek.log.files._checked import CheckedRanges
+from odradek.log.directory import watch
+from odradek.log.segments.checked import CheckedRanges
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -30,6 +29,7 @@ from odradek.network.protocol.messages.delete_records import (
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from odradek.platform import disk
 from tests.simulation.real import threads
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import Client
@@ -71,7 +71,7 @@ def hanging_site(directory):
             site, calls = Site(cluster, cluster.patch), Calls()
             simulate_all_locks(cluster.patch)
             DiskRules(cluster)
-            for module in (_disk, watch):
+            for module in (disk, watch):
                 cluster.patch(module, "CALLS", calls)
             site.begin(8, min_insync_replicas=2)
             for segment in (each for number in (1, 2, 3) for each in site.log(number).segments):

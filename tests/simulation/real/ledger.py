@@ -10,7 +10,7 @@ from random import Random
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.files.checkpoint import fsync_directory
-from odradek.log.partition._damage import damage_of
+from odradek.log.partition.damage import damage_of
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.create_topics import (

@@ -10,7 +10,7 @@ from functools import cache
 from itertools import pairwise
 from types import CodeType, FrameType
 
-from odradek.broker._lock_order import LOCK_ORDER, NESTED
+from odradek.broker.server.lock_order import LOCK_ORDER, NESTED
 from tests.simulation.invariants import Invariant, InvariantBroken
 
 _FRAMES = 15

@@ -11,11 +11,11 @@ from functools import partial
 from pathlib import Path
 
 from odradek.controller.config import ControllerConfig
-from odradek.controller.zk import paths
-from odradek.controller.zk._eligible import eligibility_path
 from odradek.controller.zk.ops import Delete, SetData
-from odradek.controller.zk.payloads import encode_partition_state
-from odradek.network.protocol._replica_tags import Standing
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.eligible import eligibility_path
+from odradek.controller.zk.znodes.payloads import encode_partition_state
+from odradek.network.protocol.replica_tags import Standing
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.files import File

@@ -6,20 +6,20 @@ from dataclasses import replace
 from pathlib import Path
 
 from odradek.broker.replication import become_leader_or_follower, replica_manager
-from odradek.broker.replication._health import doubts as _doubts
-from odradek.broker.replication._health import last_run
-from odradek.broker.replication._leader import isr_changes as changes
-from odradek.broker.replication._replica.acknowledged import Acknowledged
-from odradek.broker.replication.follower._cuts import FollowerCuts
-from odradek.broker.replication.follower._truncation import Truncation
-from odradek.controller import _ballots
-from odradek.controller._eligibility import Ballot
-from odradek.controller.zk import topics
-from odradek.controller.zk.payloads import Eligibility
-from odradek.log._directory.admission import GO, RULES, Use
-from odradek.log.management import loader
-from odradek.log.partition import _cuts
-from odradek.network.protocol._replica_tags import Doubt
+from odradek.broker.replication.follower.truncation.cuts import FollowerCuts
+from odradek.broker.replication.follower.truncation.decision import Truncation
+from odradek.broker.replication.health import doubts as _doubts
+from odradek.broker.replication.health import last_run
+from odradek.broker.replication.leader import isr_changes as changes
+from odradek.broker.replication.replica.acknowledged import Acknowledged
+from odradek.controller.elections import ballots
+from odradek.controller.elections.eligibility import Ballot
+from odradek.controller.zk.znodes import topics
+from odradek.controller.zk.znodes.payloads import Eligibility
+from odradek.log.deletion import cuts
+from odradek.log.directory.admission import GO, RULES, Use
+from odradek.log.recovery import loader
+from odradek.network.protocol.replica_tags import Doubt
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
 from tests.simulation.real import elections
@@ -83,7 +83,7 @@ def a_clean_stop_ends_a_doubt(patch):
 
 @mutation(Invariant.GOOD_REPLICAS_LEAD, the_last_to_stop_stays_away)
 def no_replica_is_eligible(patch):
-    patch.setattr(_ballots, "with_eligibility", lambda before, after, *_: after)
+    patch.setattr(ballots, "with_eligibility", lambda before, after, *_: after)
 
 
 @mutation(Invariant.DURABILITY, all_are_killed_and_the_empty_one_returns_first)
@@ -138,7 +138,7 @@ def every_dispute_is_won(patch):
 
 @mutation(Invariant.KEPT_COPIES, followers_set_aside_what_newer_commits_replace)
 def nothing_is_set_aside(patch):
-    patch.setattr(_cuts, "_salvage", lambda log, segments, committed: None)
+    patch.setattr(cuts, "_salvage", lambda log, segments, committed: None)
 
 
 @mutation(Invariant.ADMIN_REQUESTS, followers_set_aside_what_an_unclean_election_gives_up)
@@ -221,4 +221,4 @@ def a_doubt_loses_to_a_shorter_log(patch):
 
 @mutation(Invariant.GOOD_REPLICAS_LEAD, elections.a_silent_replica_delays_the_last_leader_briefly_under_weak_settings)
 def no_wait_ends_by_itself(patch):
-    patch.setattr(_ballots.Ballots, "come_back", lambda self, wait: None)
+    patch.setattr(ballots.Ballots, "come_back", lambda self, wait: None)

@@ -15,29 +15,31 @@ from dataclasses import replace
 from typing import Any
 
 from odradek.broker.assembly.handlers import import_handlers
-from odradek.broker.coordinator.internal_topic import InternalTopic
-from odradek.broker.groups.classic.group import ClassicGroup
-from odradek.broker.groups.offsets.group_offsets import GroupOffsets
-from odradek.broker.groups.records import loader
-from odradek.broker.groups.records.writer import GroupWriter
+from odradek.broker.coordinators.groups import loader
+from odradek.broker.coordinators.groups.classic.group import ClassicGroup
+from odradek.broker.coordinators.groups.group_offsets import GroupOffsets
+from odradek.broker.coordinators.groups.records.writer import GroupWriter
+from odradek.broker.coordinators.internal_topic import InternalTopic
+from odradek.broker.coordinators.transactions import state_manager
+from odradek.broker.coordinators.transactions.coordinator import TransactionCoordinator
 from odradek.broker.replication.partition import Partition
-from odradek.broker.replication.waiting._reader import Subscription
-from odradek.broker.requests._offset_commit.decisions import Decision
-from odradek.broker.transactions import state_manager
-from odradek.broker.transactions.coordinator import TransactionCoordinator
+from odradek.broker.replication.waiting.reader import Subscription
+from odradek.broker.requests.offset_commit.decisions import Decision
 from odradek.log.cleaner import swap
 from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.survivors import RetentionRules
 from odradek.log.files import checkpoint
-from odradek.log.files.file_records import FileRecords
-from odradek.log.files.index_file import IndexFile
-from odradek.log.files.segment import LogSegment
 from odradek.log.management import moves
-from odradek.log.partition import _leader_appends, _producer_replay, durability, local_log, recovery
-from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition import durability, leader_appends, producer_replay
+from odradek.log.partition.local import local_log
+from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.producers.producer_entry import ProducerAppendInfo, ProducerStateEntry
-from odradek.log.producers.producer_state import ProducerStateManager
+from odradek.log.producers.entry import ProducerAppendInfo, ProducerStateEntry
+from odradek.log.producers.state import ProducerStateManager
+from odradek.log.recovery import after_crash
+from odradek.log.segments.file_records import FileRecords
+from odradek.log.segments.index_file import IndexFile
+from odradek.log.segments.segment import LogSegment
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.planted import Mutant, MutantSurvived, Patch, Plant
@@ -92,15 +94,15 @@ def a_repeated_batch_is_taken_for_a_gap(patch: Patch) -> None:
 
 @mutation(Invariant.IDEMPOTENCE, ONE_BROKER)
 def earlier_batches_are_not_looked_for(patch: Patch) -> None:
-    patch.setattr(_leader_appends, "recall_earlier_batches", lambda entry, segments: None)
+    patch.setattr(leader_appends, "recall_earlier_batches", lambda entry, segments: None)
 
 
 @mutation(Invariant.IDEMPOTENCE, ONE_BROKER)
 def recovery_forgets_the_producers(patch: Patch) -> None:
-    patch.setattr(_producer_replay, "load_producers", lambda producers, batches: None)
+    patch.setattr(producer_replay, "load_producers", lambda producers, batches: None)
     patch.setattr(ProducerStateManager, "_load", lambda self, log_start_offset, now_ms: None)
-    for name in dir(recovery):
-        found = getattr(recovery, name)
+    for name in dir(after_crash):
+        found = getattr(after_crash, name)
         if isinstance(found, type) and "_producer" in vars(found):
             patch.setattr(found, "_producer", lambda self, batch, producers: None)
 

@@ -12,7 +12,7 @@ from collections import Counter, deque
 from types import SimpleNamespace
 from typing import Any, Protocol
 
-from odradek.network.server.request import Request
+from odradek.network.server.requests.request import Request
 from tests.simulation.real.event_loop import Readable
 from tests.simulation.real.runtime import Process, Runtime, Task, runtime
 

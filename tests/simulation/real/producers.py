@@ -7,8 +7,8 @@ from collections import deque
 from random import Random
 from typing import NamedTuple
 
-from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
-from odradek.log.records.compression import Codec
+from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import ConnectionFailed

@@ -1,6 +1,6 @@
 """Scripts in which killed brokers start again while their sessions are still open."""
 
-from odradek.broker import server
+from odradek.broker.server import broker_server
 from tests.simulation.real.brokers import CRASH_LOOP_MS, SESSION_MS
 from tests.simulation.real.lost_data import script
 from tests.simulation.real.sessions import ZOOKEEPER
@@ -53,7 +53,7 @@ def a_start_that_keeps_failing_after_the_registration_is_a_crash_loop(site):
         failed_ms.append(site.cluster.runtime.now_ms())
         raise OSError("no coordinators")
 
-    site.patch(server, "start_coordinators", fail)
+    site.patch(broker_server, "start_coordinators", fail)
     for _ in range(3):
         broker.start()
         site.wait(lambda: not broker.up)

@@ -5,20 +5,20 @@ from __future__ import annotations
 from functools import partial
 from itertools import islice
 
-from odradek.broker.replication._health import doubts as _doubts
-from odradek.broker.replication._repair import attempt, gaps
-from odradek.broker.replication._repair import compaction as _compaction
-from odradek.broker.replication._repair.attempt import Attempt
-from odradek.broker.replication._repair.copies import Copies, Waiver
-from odradek.broker.replication._repair.peers import Peers
-from odradek.broker.replication._repair.repairs import Repairs
-from odradek.broker.replication.follower import _deletions
-from odradek.broker.replication.follower._deletions import Deletions
-from odradek.broker.transactions.state_manager import TransactionStateManager
+from odradek.broker.coordinators.transactions.state_manager import TransactionStateManager
+from odradek.broker.replication.follower.truncation import deletions
+from odradek.broker.replication.follower.truncation.deletions import Deletions
+from odradek.broker.replication.health import doubts as _doubts
+from odradek.broker.replication.repair import attempt, gaps
+from odradek.broker.replication.repair import compaction as _compaction
+from odradek.broker.replication.repair.attempt import Attempt
+from odradek.broker.replication.repair.copies import Copies, Waiver
+from odradek.broker.replication.repair.peers import Peers
+from odradek.broker.replication.repair.repairs import Repairs
 from odradek.log.config import MAX_INT64
-from odradek.log.management._splice import Splice
-from odradek.log.partition import _damage
-from odradek.log.partition._damage import damage_of
+from odradek.log.management.splice import Splice
+from odradek.log.partition import damage
+from odradek.log.partition.damage import damage_of
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
 from tests.simulation.real import compaction, drawn_damage, ledger, repairs
@@ -79,7 +79,7 @@ def compactions_are_mixed(patch):
 
 @mutation(Invariant.DURABILITY, repairs.damage_that_only_a_seal_shows_outlasts_a_loss_of_power)
 def seals_are_never_synced(patch):
-    patch.setattr(_damage, "sync_seals", lambda *_: None)
+    patch.setattr(damage, "sync_seals", lambda *_: None)
 
 
 @mutation(Invariant.COMPACTION, repairs.a_compacted_log_is_not_fetched_from_a_replica_that_lacks_its_keys)
@@ -120,7 +120,7 @@ def a_mix_takes_aborted_records_back(patch):
 
 @mutation(Invariant.ISOLATION, compaction.a_copy_knows_which_tombstones_its_source_has_removed)
 def a_copy_inherits_no_record_of_removals(patch):
-    patch.setattr(_deletions, "change_removals", lambda *_: None)
+    patch.setattr(deletions, "change_removals", lambda *_: None)
 
 
 @mutation(Invariant.DURABILITY, repairs.any_batch_can_be_given_up)

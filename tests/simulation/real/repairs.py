@@ -6,16 +6,15 @@ import os
 from contextlib import contextmanager
 from types import SimpleNamespace
 
-from odradek.broker.replication._repair.attempt import Attempt
-from odradek.broker.replication._repair.peers import Peers
+from odradek.broker.replication.repair.attempt import Attempt
+from odradek.broker.replication.repair.peers import Peers
 from odradek.controller.config import ControllerConfig
-from odradek.log._directory.admission import State
+from odradek.log.directory.admission import State
 from odradek.log.files.checkpoint import START_CHECKPOINT
-from odradek.log.management import _set_aside
-from odradek.log.partition._damage import Damage, damage_of, report_damage
+from odradek.log.management import set_aside
+from odradek.log.partition.damage import Damage, damage_of, report_damage
 from odradek.log.records.batch import LOG_OVERHEAD
 from odradek.log.records.record import iter_records
-from odradek.network.protocol._replica_tags import GivenUp, GiveUp, carried, tags_of
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -27,6 +26,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from odradek.network.protocol.replica_tags import GivenUp, GiveUp, carried, tags_of
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real import files
 from tests.simulation.real.compaction import begin_with_keys_that_will_go, pause_cleaning, remove_the_keys, stored_keys
@@ -661,8 +661,8 @@ def a_repair_does_not_fill_the_disk_that_removed_files_have_freed(site):
 @script
 def the_cut_end_of_a_log_is_kept_only_until_it_is_back(site):
     _begin(site, 2, segment_bytes="100000", segment_ms=str(2**60))
-    removed, unlink = [], _set_aside.unlink_if_exists
-    site.patch(_set_aside, "unlink_if_exists", lambda path: removed.append(path) or unlink(path))
+    removed, unlink = [], set_aside.unlink_if_exists
+    site.patch(set_aside, "unlink_if_exists", lambda path: removed.append(path) or unlink(path))
     site.stop(3)
     site.overwrite(site.files(3, EVENTS, "*.log")[0], site.content(3)[:-1])
     site.start(3)

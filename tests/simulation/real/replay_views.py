@@ -9,18 +9,19 @@ from collections.abc import Iterator
 from dataclasses import fields
 from typing import Any, NamedTuple
 
-from odradek.broker.groups.base import GroupBase
-from odradek.broker.groups.classic.group import ClassicGroup
-from odradek.broker.groups.classic.states import GroupState
-from odradek.broker.groups.consumer.group import ConsumerGroup
-from odradek.broker.groups.offsets._topic_ids import _DELETED
-from odradek.broker.groups.offsets.group_offsets import GroupOffsets
-from odradek.broker.groups.records import keys, loader
-from odradek.broker.groups.share.group import INITIAL_EPOCH, ShareGroup
-from odradek.broker.share.state.shard import Shard
-from odradek.broker.transactions import records as transaction_records
-from odradek.broker.transactions.state import NO_PRODUCER_EPOCH, PREPARED
-from odradek.broker.transactions.state_manager import TransactionStateManager
+from odradek.broker.coordinators.groups import loader
+from odradek.broker.coordinators.groups.classic.group import ClassicGroup
+from odradek.broker.coordinators.groups.classic.states import GroupState
+from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
+from odradek.broker.coordinators.groups.group import GroupBase
+from odradek.broker.coordinators.groups.group_offsets import GroupOffsets
+from odradek.broker.coordinators.groups.offsets.topic_ids import _DELETED
+from odradek.broker.coordinators.groups.records import keys
+from odradek.broker.coordinators.groups.share.group import INITIAL_EPOCH, ShareGroup
+from odradek.broker.coordinators.share.shard import Shard
+from odradek.broker.coordinators.transactions import records as transaction_records
+from odradek.broker.coordinators.transactions.state import NO_PRODUCER_EPOCH, PREPARED
+from odradek.broker.coordinators.transactions.state_manager import TransactionStateManager
 from tests.simulation.real.appends import PartitionAppends
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from odradek.controller.zk.payloads import PartitionState
+from odradek.controller.zk.znodes.payloads import PartitionState
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster, SimBroker

@@ -7,7 +7,6 @@ from pathlib import Path
 
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import MARK, Standing, carried
 from odradek.network.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
@@ -26,6 +25,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
 )
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.protocol.replica_tags import MARK, Standing, carried
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.client import Client
 from tests.simulation.real.files import Directory

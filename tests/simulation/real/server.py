@@ -9,11 +9,11 @@ from types import SimpleNamespace
 from typing import Any
 
 from odradek.log.files.file_range import LogFileRange
-from odradek.network.server import processor, response_writer
-from odradek.network.server.handler_pool import HandlerPool
-from odradek.network.server.inline import GroupHandler, InlineRule
-from odradek.network.server.request import SEND, Request
-from odradek.network.server.request_channel import RequestChannel
+from odradek.network.server.reactor import processor, response_writer
+from odradek.network.server.requests.channel import RequestChannel
+from odradek.network.server.requests.handler_pool import HandlerPool
+from odradek.network.server.requests.inline import GroupHandler, InlineRule
+from odradek.network.server.requests.request import SEND, Request
 from tests.simulation.real.event_loop import EventLoop, Readable
 from tests.simulation.real.network import Net, ServerEnd
 from tests.simulation.real.runtime import Process

@@ -7,14 +7,14 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from odradek.broker.share.acknowledgements import AcknowledgeType
-from odradek.broker.share.sessions import FINAL_EPOCH, INITIAL_EPOCH
-from odradek.controller.zk import paths
+from odradek.broker.share_partitions.acknowledgements import AcknowledgeType
+from odradek.broker.share_partitions.sessions import FINAL_EPOCH, INITIAL_EPOCH
+from odradek.controller.zk.znodes import paths
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import decode_response
-from odradek.network.server.request import Request
+from odradek.network.server.requests.request import Request
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.history import History

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any
 
-from odradek.broker.groups.share.requests import JOIN_EPOCH, LEAVE_EPOCH
-from odradek.broker.share.acknowledgements import AcknowledgeType
-from odradek.broker.share.sessions import FINAL_EPOCH, INITIAL_EPOCH
+from odradek.broker.coordinators.groups.share.requests import JOIN_EPOCH, LEAVE_EPOCH
+from odradek.broker.share_partitions.acknowledgements import AcknowledgeType
+from odradek.broker.share_partitions.sessions import FINAL_EPOCH, INITIAL_EPOCH
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection, ConnectionFailed

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.broker.share import log_source, selection, share_partition
-from odradek.broker.share.dead_letter_writer import DeadLetterWriter
-from odradek.broker.share.persister import RecordState
-from odradek.broker.share.record_states import TRANSITIONS, Event
-from odradek.broker.share.share_partition import SharePartition
-from odradek.broker.share.state.log import ReplicatedStateLog
-from odradek.broker.share.state.records import Update
-from odradek.broker.share.state.shard import Shard
-from odradek.broker.share.window import Window
+from odradek.broker.coordinators.share.log import ReplicatedStateLog
+from odradek.broker.coordinators.share.persister import RecordState
+from odradek.broker.coordinators.share.records import Update
+from odradek.broker.coordinators.share.shard import Shard
+from odradek.broker.share_partitions import log_source, partition, selection
+from odradek.broker.share_partitions.dead_letters.writer import DeadLetterWriter
+from odradek.broker.share_partitions.partition import SharePartition
+from odradek.broker.share_partitions.record_states import TRANSITIONS, Event
+from odradek.broker.share_partitions.window import Window
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch
@@ -66,7 +66,7 @@ def acquired_records_are_delivered_again(patch: Patch) -> None:
         return [run for run in runs if real([run], stored) or run.state is RecordState.ACQUIRED]
 
     patch.setitem(TRANSITIONS, (RecordState.ACQUIRED, Event.ACQUIRE), RecordState.ACQUIRED)
-    for module in (selection, share_partition):
+    for module in (selection, partition):
         patch.setattr(module, "acquirable", acquirable)
 
 
@@ -102,7 +102,7 @@ def the_window_has_no_limit(patch: Patch) -> None:
     def select(window: Any, stored: int, settings: Any, max_records: int, end: int) -> Any:
         return selection.select(window, stored, settings._replace(max_record_locks=_MAX_INT), max_records, end)
 
-    patch.setattr(share_partition, "select", select)
+    patch.setattr(partition, "select", select)
 
 
 @mutation(Invariant.DEAD_LETTERS)

@@ -1,8 +1,8 @@
 """Replays the events of each log's start, to show that nothing else writes it, and checks its invariants."""
 
-from odradek.log.partition._start import events, owner
-from odradek.log.partition._start.machine import step
-from odradek.log.partition._start.value import NEW
+from odradek.log.partition.start import events, owner
+from odradek.log.partition.start.machine import step
+from odradek.log.partition.start.value import NEW
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.substitutes import product_modules
 

@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping
 from random import Random
 from typing import NamedTuple
 
-from odradek.controller.zk import paths
 from odradek.controller.zk.ops import Create, Delete
-from odradek.controller.zk.payloads import decode_controller, encode_partitions
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_controller, encode_partitions
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.real.brokers import Cluster, SimBroker, partition_of_group
 from tests.simulation.real.client import PARTITIONS

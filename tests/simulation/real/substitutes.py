@@ -20,12 +20,12 @@ from contextlib import contextmanager
 from queue import SimpleQueue
 from typing import Any
 
-from odradek.broker import server
 from odradek.broker.assembly.handlers import import_handlers
-from odradek.broker.transactions.state import TransactionMetadata
+from odradek.broker.coordinators.transactions.state import TransactionMetadata
+from odradek.broker.server import broker_server
 from odradek.network.client import connection
-from odradek.timer import _traced_lock
-from odradek.timer._traced_lock import TracedLock
+from odradek.timer import traced_lock
+from odradek.timer.traced_lock import TracedLock
 from tests.simulation.real import threads
 from tests.simulation.real.disk import Disk
 from tests.simulation.real.network import Net, socket_module
@@ -60,7 +60,7 @@ def installed(owner: Runtime, net: Net, disk: Disk) -> Iterator[Patch]:
                 patch(module, "SimpleQueue", threads.SimpleQueue)
             if getattr(module, "TracedLock", None) is TracedLock and not module.__name__.endswith(_REAL_LOCKS):
                 patch(module, "TracedLock", threads.TracedLock)
-        patch(_traced_lock, "WAITS", {})
+        patch(traced_lock, "WAITS", {})
         patch(sys.modules["odradek.timer.executor"], "queue", threads.QUEUE)
         clock = sys.modules["odradek.timer.clock"]
         assert vars(clock)["time"] is time
@@ -106,4 +106,4 @@ def product_modules() -> list[Any]:
     return [module for name, module in sorted(sys.modules.items()) if name.startswith(PRODUCT) and module is not None]
 
 
-SERVER: Any = server
+SERVER: Any = broker_server

@@ -4,14 +4,14 @@ import logging
 
 import pytest
 
-from odradek.broker.coordinator.internal_topic import read_batches
-from odradek.broker.replication._availability import has_room
-from odradek.broker.replication._health.backlog import Backlog
+from odradek.broker.coordinators.internal_topic import read_batches
+from odradek.broker.replication.availability import has_room
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.follower.leader_endpoint import RemoteLeader
-from odradek.broker.requests._produce.holding import Gate
-from odradek.controller.zk._full_brokers import read_full_brokers
-from odradek.log._directory.reserves import Reserves
+from odradek.broker.replication.health.backlog import Backlog
+from odradek.broker.requests.produce.holding import Gate
+from odradek.controller.zk.znodes.full_brokers import read_full_brokers
+from odradek.log.directory.reserves import Reserves
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.errors import ErrorCode as E
 from tests.simulation.real import full_disks

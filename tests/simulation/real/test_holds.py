@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.groups.metadata_manager import loader
-from odradek.broker.requests._holds import purgatory
+from odradek.broker.coordinators.groups.metadata_manager import loader
+from odradek.broker.requests import hold_purgatory
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ErrorCode as E
@@ -331,7 +331,7 @@ def test_consumers_that_start_together_all_find_their_coordinator(site):
 
 @pytest.mark.parametrize(("limit", "value"), [("MAX_REQUESTS", 1), ("MAX_BYTES", 150)])
 def test_a_request_beyond_a_limit_is_not_held(site, limit, value):
-    site.patch(purgatory, limit, value)
+    site.patch(hold_purgatory, limit, value)
     first, second = site.send(1, first_batch(), 9), site.send(1, first_batch(), 9)
     assert (first.codes, second.codes) == (None, {E.UNKNOWN_TOPIC_OR_PARTITION})
     site.answer(first)

@@ -6,11 +6,11 @@ from unittest.mock import Mock
 import pytest
 
 from odradek.broker.api import list_offsets
-from odradek.broker.replication._leader import cold_reads, fetch_reads
-from odradek.broker.replication._replica.remote_tier import StoreNeededError
-from odradek.broker.replication.waiting._reader import Reader
-from odradek.broker.requests._fetch.responses import Responses
-from odradek.log.files import _read_errors
+from odradek.broker.replication.leader import cold_reads, fetch_reads
+from odradek.broker.replication.replica.remote_tier import StoreNeededError
+from odradek.broker.replication.waiting.reader import Reader
+from odradek.broker.requests.fetch.responses import Responses
+from odradek.log.files import read_errors
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from tests.simulation.invariants import Invariant, InvariantBroken
@@ -59,7 +59,7 @@ def test_a_failed_directory_is_given_up_by_watched_calls(tmp_path):
 @pytest.mark.parametrize(
     ("rule", "fault"),
     [
-        (Invariant.WATCHED_CALLS, (_read_errors, "watched_read", operator.call)),
+        (Invariant.WATCHED_CALLS, (read_errors, "watched_read", operator.call)),
         (Invariant.LOOP_CHECKS, (cold_reads, "reader_for", lambda log, is_follower: None)),
     ],
 )

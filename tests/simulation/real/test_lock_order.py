@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 import odradek.broker
-from odradek.broker._lock_order import LOCK_ORDER, NESTED
+from odradek.broker.server.lock_order import LOCK_ORDER, NESTED
 from tests.simulation.invariants import InvariantBroken
 from tests.simulation.real import threads
 from tests.simulation.real.brokers import Cluster

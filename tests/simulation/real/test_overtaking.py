@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.broker.requests._produce.overtaking import MAX_REFUSALS
+from odradek.broker.requests.produce.overtaking import MAX_REFUSALS
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest

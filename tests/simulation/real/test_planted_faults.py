@@ -11,7 +11,7 @@ import sys
 
 import pytest
 
-from odradek.broker.transactions.coordinator import TransactionCoordinator
+from odradek.broker.coordinators.transactions.coordinator import TransactionCoordinator
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutant
 from tests.simulation.real.mutations import find

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from types import SimpleNamespace, TracebackType
 from typing import Any, ClassVar
 
-from odradek.timer import _traced_lock
+from odradek.timer import traced_lock
 from tests.simulation.real.lock_order import name_of
 from tests.simulation.real.runtime import Task, active, runtime
 
@@ -93,10 +93,10 @@ class RLock(Lock):
 
 
 class TracedLock(RLock):
-    """`odradek.timer._traced_lock.TracedLock`, with the product's own record of the waits."""
+    """`odradek.timer.traced_lock.TracedLock`, with the product's own record of the waits."""
 
     names: ClassVar[set[str]] = set()
-    take = _traced_lock.TracedLock.take
+    take = traced_lock.TracedLock.take
 
     def __init__(self) -> None:
         super().__init__()

@@ -6,9 +6,14 @@ import json
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 
-from odradek.controller.zk import paths
 from odradek.controller.zk.ops import Create, Delete, SetData, WriteOp
-from odradek.controller.zk.payloads import PartitionState, ReplicaAssignment, decode_partition_state, decode_topic
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import (
+    PartitionState,
+    ReplicaAssignment,
+    decode_partition_state,
+    decode_topic,
+)
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.control_history import ControlHistory
 from tests.simulation.real.history import History

@@ -5,9 +5,9 @@ from __future__ import annotations
 from copy import copy
 
 from odradek.broker.replication import partition
-from odradek.broker.replication._health import last_run
+from odradek.broker.replication.health import last_run
 from odradek.controller import controller
-from odradek.network.protocol._replica_tags import History
+from odradek.network.protocol.replica_tags import History
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch
 from tests.simulation.real.run import freeze_modules

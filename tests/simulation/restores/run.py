@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from pathlib import Path
 
-from odradek.controller._eligibility import BRIEF_WAIT_MS
-from odradek.controller.zk import paths
+from odradek.controller.elections.eligibility import BRIEF_WAIT_MS
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real import scripted_site

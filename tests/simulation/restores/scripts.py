@@ -6,9 +6,9 @@ from collections import Counter
 from copy import deepcopy
 from functools import wraps
 
-from odradek.broker.replication._repair.peers import Peers
-from odradek.broker.replication.follower import _copies
-from odradek.controller._eligibility import BRIEF_WAIT_MS
+from odradek.broker.replication.follower.truncation import copies
+from odradek.broker.replication.repair.peers import Peers
+from odradek.controller.elections.eligibility import BRIEF_WAIT_MS
 from odradek.log.records.batch import RecordBatch
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.real.files import File
@@ -143,7 +143,7 @@ def _segments(log):
 
 @drawn_script
 def copies_of_a_backup_without_a_topic_id_join_the_isr(site):
-    site.patch(_copies, "ROUND_BYTES", 200)
+    site.patch(copies, "ROUND_BYTES", 200)
     _backup_on_every_replica(site)
     site.start(*REPLICAS)
     site.settle(*REPLICAS)

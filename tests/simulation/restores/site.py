@@ -8,13 +8,13 @@ from itertools import count
 from pathlib import Path
 from random import Random
 
-from odradek.controller.zk import paths
-from odradek.controller.zk._restore_mark import try_mark
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.payloads import decode_controller
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_controller
+from odradek.controller.zk.znodes.restore_mark import try_mark
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.protocol._replica_tags import MARK, HeldBack, carried
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.network.protocol.replica_tags import MARK, HeldBack, carried
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.scripted_site import TP, Site

@@ -8,8 +8,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 
-from odradek.controller.zk._registrations import REGISTRATIONS
 from odradek.controller.zk.ops import Delete
+from odradek.controller.zk.znodes.registrations import REGISTRATIONS
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,

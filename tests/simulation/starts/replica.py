@@ -3,9 +3,9 @@
 from functools import lru_cache
 from typing import NamedTuple
 
-from odradek.log.partition._start import events, machine
-from odradek.log.partition._start.machine import Effect
-from odradek.log.partition._start.value import NEW, Front, Start, Stored
+from odradek.log.partition.start import events, machine
+from odradek.log.partition.start.machine import Effect
+from odradek.log.partition.start.value import NEW, Front, Start, Stored
 
 END = 6
 EPOCH = 0

@@ -14,9 +14,9 @@ from enum import Enum
 from itertools import combinations_with_replacement, product
 from typing import NamedTuple
 
-from odradek.log.partition._start import events
-from odradek.log.partition._start.machine import Effect
-from odradek.log.partition._start.value import Stored
+from odradek.log.partition.start import events
+from odradek.log.partition.start.machine import Effect
+from odradek.log.partition.start.value import Stored
 from tests.simulation.starts.replica import END, EPOCH, Broken, Replica, checked_step, segments
 
 

@@ -30,6 +30,6 @@ def test_the_comparison_finds_a_tree_that_deletes_returned_files(tmp_path):
         shutil.copytree(ROOT / name, tmp_path / name, symlinks=True)
     seeds = 8, 4  # In one of these histories, files return to a log.
     assert list(differences(tmp_path, *seeds)) == []
-    with (tmp_path / "log/partition/_returned.py").open("a") as module:
+    with (tmp_path / "log/deletion/returned.py").open("a") as module:
         module.write("def _set_aside(log, offsets): return False\n")
     assert ".salvaged" in "".join(differences(tmp_path, *seeds))

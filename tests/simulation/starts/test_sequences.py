@@ -2,9 +2,9 @@
 
 import pytest
 
-from odradek.log.partition._start import events, machine
-from odradek.log.partition._start.machine import RULES, Step
-from odradek.log.partition._start.value import Start, Stored
+from odradek.log.partition.start import events, machine
+from odradek.log.partition.start.machine import RULES, Step
+from odradek.log.partition.start.value import Start, Stored
 from tests.simulation.starts.replica import Broken
 from tests.simulation.starts.sequences import (
     Limit,

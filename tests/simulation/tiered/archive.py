@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
 
-from odradek.log._remote.layout import Place
-from odradek.log._remote.manifest import Manifest
-from odradek.log._remote.manifest_format import load, load_displaced
-from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import Damaged
 from odradek.log.records.record import iter_records
+from odradek.log.remote.manifest import Manifest
+from odradek.log.remote.manifest_format import load, load_displaced
+from odradek.log.remote.reader import Reader
+from odradek.log.remote.store.interface import Damaged
+from odradek.log.remote.store.layout import Place
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.runtime import Task
 from tests.support.batches import iter_batches

@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
 
-from odradek.log._remote.layout import Place
-from odradek.log._remote.manifest import Manifest
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, marker_of
+from odradek.log.remote.manifest import Manifest
+from odradek.log.remote.store.layout import Place
 from tests.support.batches import iter_batches
 
 

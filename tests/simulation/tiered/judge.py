@@ -9,15 +9,15 @@ from itertools import pairwise
 from typing import Any, NoReturn
 
 from odradek.broker.replication.partition import Partition
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_config, decode_topic
-from odradek.log._remote.layout import INDEX_FILE, LIST_FILE, SNAPSHOT_FILE, Place, part_file
-from odradek.log._remote.manifest import Manifest, Segment
-from odradek.log._remote.manifest_format import load
-from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import StoreError
-from odradek.log.partition.local_log import LocalLog
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_config, decode_topic
+from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.remote.manifest import Manifest, Segment
+from odradek.log.remote.manifest_format import load
+from odradek.log.remote.reader import Reader
+from odradek.log.remote.store.interface import StoreError
+from odradek.log.remote.store.layout import INDEX_FILE, LIST_FILE, SNAPSHOT_FILE, Place, part_file
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from tests.simulation.invariants import Invariant, InvariantBroken

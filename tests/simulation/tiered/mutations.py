@@ -5,33 +5,22 @@ from __future__ import annotations
 from dataclasses import replace
 from types import SimpleNamespace
 
-from odradek.broker._tiering import deleted_topics, offset_reads, partition_jobs, record_reads, retries
-from odradek.broker.assembly import _tiering
-from odradek.broker.replication._health import doubts as _doubts
-from odradek.broker.replication._replica import machine
-from odradek.broker.replication._replica.events import Leads
-from odradek.broker.replication._replica.state import StoreWait
-from odradek.controller import _replica_reports
-from odradek.log._remote import (
-    alignment,
-    intent,
-    lineage,
-    manifest_format,
-    reader,
-    rebuilding,
-    retention,
-    settings_check,
-    takeover,
-    task,
-    upload,
-    writer,
-)
-from odradek.log._remote.batches import NO_PRODUCERS
-from odradek.log._remote.layout import base_offset_of, writer_epoch
-from odradek.log._remote.store import StoreError
+from odradek.broker.assembly import tiering
+from odradek.broker.replication.health import doubts as _doubts
+from odradek.broker.replication.replica import machine
+from odradek.broker.replication.replica.events import Leads
+from odradek.broker.replication.replica.state import StoreWait
+from odradek.broker.tiering import deleted_topics, partition_jobs, retries
+from odradek.broker.tiering.reads import offsets, records
+from odradek.controller.partitions import replica_reports
 from odradek.log.files.handles import file_names
 from odradek.log.files.names import segment_bases
-from odradek.log.management import loader
+from odradek.log.recovery import loader
+from odradek.log.remote import intent, lineage, manifest_format, reader, rebuilding, upload
+from odradek.log.remote.batches import NO_PRODUCERS
+from odradek.log.remote.leader import alignment, retention, settings_check, takeover, task, writer
+from odradek.log.remote.store.interface import StoreError
+from odradek.log.remote.store.layout import base_offset_of, writer_epoch
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch
 from tests.simulation.real.run import freeze_modules
@@ -155,13 +144,13 @@ def open_transactions_count_as_stable_in_the_store(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.ISOLATION)
 def a_remote_read_ignores_local_abort_markers(patch: Patch) -> None:
-    aborted = record_reads.RecordReads._aborted
+    aborted = records.RecordReads._aborted
 
     def remote_only(self, log, view, start, end):
         found = aborted(self, log, view, start, end)
         return [txn for txn in found if txn.last_offset < view.end] if isinstance(found, list) else found
 
-    patch.setattr(record_reads.RecordReads, "_aborted", remote_only)
+    patch.setattr(records.RecordReads, "_aborted", remote_only)
 
 
 @MUTATIONS.add(Invariant.TIERED_READS)
@@ -188,8 +177,8 @@ def a_search_by_time_skips_the_store(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.STORE_WAITS)
 def a_request_handler_searches_the_store(patch: Patch) -> None:
-    find = offset_reads.OffsetReads.find_offset
-    patch.setattr(offset_reads.OffsetReads, "find_offset", lambda self, log, time, _: find(self, log, time, True))
+    find = offsets.OffsetReads.find_offset
+    patch.setattr(offsets.OffsetReads, "find_offset", lambda self, log, time, _: find(self, log, time, True))
 
 
 @MUTATIONS.add(Invariant.REMOTE_PROGRESS)
@@ -235,7 +224,7 @@ def a_sweep_takes_whatever_the_manifest_does_not_name(patch: Patch) -> None:
 
 @of_recoveries(Invariant.UPLOADS_SURVIVE)
 def settings_that_have_gone_back_are_believed(patch: Patch) -> None:
-    patch.setattr(_tiering, "raise_generation", lambda zk, tp, lowest: max(lowest, 1 << 20) + runtime().now_ms())
+    patch.setattr(tiering, "raise_generation", lambda zk, tp, lowest: max(lowest, 1 << 20) + runtime().now_ms())
 
 
 @of_recoveries(Invariant.UPLOADS_SURVIVE)
@@ -305,7 +294,7 @@ def any_leader_displaces_history(patch: Patch) -> None:
 
 @of_recoveries(Invariant.REMOTE_PROGRESS)
 def the_controller_raises_no_epoch(patch: Patch) -> None:
-    patch.setattr(_replica_reports, "_raise_epochs", lambda *_: None)
+    patch.setattr(replica_reports, "_raise_epochs", lambda *_: None)
 
 
 @of_recoveries(Invariant.UPLOADS_SURVIVE)

@@ -10,16 +10,16 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_config, decode_controller, decode_topic
-from odradek.log._remote import manifest_format, task
-from odradek.log._remote.intent import accept_settings, allow_displacing, load_intent
-from odradek.log._remote.layout import Place, part_file
-from odradek.log._remote.rebuilding import plan_rebuild, why_outdated
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_config, decode_controller, decode_topic
 from odradek.log.files.checkpoint import START_CHECKPOINT
+from odradek.log.remote import manifest_format
+from odradek.log.remote.intent import accept_settings, allow_displacing, load_intent
+from odradek.log.remote.leader import task
+from odradek.log.remote.rebuilding import plan_rebuild, why_outdated
+from odradek.log.remote.store.layout import Place, part_file
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.protocol._replica_tags import GiveUp, tags_of
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -36,6 +36,7 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
+from odradek.network.protocol.replica_tags import GiveUp, tags_of
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster, SimBroker
 from tests.simulation.real.client import Client

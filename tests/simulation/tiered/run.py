@@ -10,12 +10,13 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_topic
 from odradek.controller.zk.session import SessionExpiredError
-from odradek.log._remote import manifest_format, task, upload
-from odradek.log._remote.intent import Contradiction, allow_displacing
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_topic
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.remote import manifest_format, upload
+from odradek.log.remote.intent import Contradiction, allow_displacing
+from odradek.log.remote.leader import task
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster, SimBroker
@@ -236,7 +237,7 @@ def _first(obstacles: Iterator[str | None]) -> str | None:
 
 def import_tiering() -> None:
     """Brokers import it only when they start, which is too late for its threads to be replaced."""
-    for package in ("odradek.log._remote", "odradek.broker._tiering", "odradek.broker.assembly"):
+    for package in ("odradek.log.remote", "odradek.broker.tiering", "odradek.broker.assembly"):
         for module in pkgutil.iter_modules(import_module(package).__path__):
             import_module(f"{package}.{module.name}")
 

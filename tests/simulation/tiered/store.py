@@ -7,7 +7,7 @@ from collections.abc import Callable
 from random import Random
 from typing import Any, Protocol
 
-from odradek.log._remote.store import Stored, StoreError
+from odradek.log.remote.store.interface import Stored, StoreError
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.runtime import Task
 from tests.support.memory_store import MemoryStore

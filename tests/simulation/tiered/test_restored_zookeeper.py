@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from odradek.broker._tiering import deleted_topics
-from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_controller
-from odradek.log._remote.intent import accept_settings, load_intent
-from odradek.log._remote.layout import places
+from odradek.broker.tiering import deleted_topics
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import decode_controller
+from odradek.log.remote.intent import accept_settings, load_intent
+from odradek.log.remote.store.layout import places
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import (

@@ -5,7 +5,7 @@ import itertools
 import json
 import struct
 
-from odradek.schemas.registry import AVRO
+from odradek.schemas.registry.client import AVRO
 from tests.spark.decoders.values import FLOATS, integer, text, varint
 
 KIND = AVRO

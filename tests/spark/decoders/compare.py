@@ -7,12 +7,12 @@ import pyarrow as pa
 
 from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.framing import frame_head
-from odradek.schemas.registry import FolderRegistry, Schema
-from odradek.spark_jobs.schemas.apply import NULL, Decode
-from odradek.spark_jobs.tables._layout import Column
-from odradek.spark_jobs.tables._placement import place
-from odradek.spark_jobs.tables._table_decoder import DecodeForTable
-from odradek.spark_jobs.tables.columns import SchemaConflictError
+from odradek.schemas.registry.client import FolderRegistry, Schema
+from odradek.spark_jobs.schemas.decoding import NULL, Decode
+from odradek.spark_jobs.tables.columns.decoder import DecodeForTable
+from odradek.spark_jobs.tables.columns.layout import Column
+from odradek.spark_jobs.tables.columns.placement import place
+from odradek.spark_jobs.tables.schema import SchemaConflictError
 from tests.spark.decoders import avro, json_schema, protobuf
 from tests.spark.decoders.values import damaged
 

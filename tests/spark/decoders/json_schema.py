@@ -3,7 +3,7 @@
 import copy
 import json
 
-from odradek.schemas.registry import JSON
+from odradek.schemas.registry.client import JSON
 from tests.spark.decoders.values import FLOATS, integer, text
 
 KIND = JSON

@@ -6,7 +6,7 @@ import struct
 
 from google.protobuf import descriptor_pb2
 
-from odradek.schemas.registry import PROTOBUF
+from odradek.schemas.registry.client import PROTOBUF
 from tests.spark.decoders.values import FLOATS, integer, text, varint
 
 KIND = PROTOBUF

@@ -8,9 +8,9 @@ import pytest
 
 from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.framing import frame_head
-from odradek.schemas.registry import FolderRegistry, Schema
-from odradek.spark_jobs.schemas._encoding.work import encode
-from odradek.spark_jobs.schemas.apply import NULL, Decode
+from odradek.schemas.registry.client import FolderRegistry, Schema
+from odradek.spark_jobs.schemas.decoding import NULL, Decode
+from odradek.spark_jobs.schemas.encoding.encoder import encode
 from tests.spark.decoders.compare import FORMATS, RowByRow, _exact
 
 

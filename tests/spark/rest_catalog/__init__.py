@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pyspark
 
-from odradek.dev.java import find_java
+from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.zookeeper.java import find_java
 from tests.reference.kafka import cache_folder
 from tests.support.cluster import CLOCK, HOST
 from tests.support.fetched import fetched_once

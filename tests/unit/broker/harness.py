@@ -11,25 +11,25 @@ import pytest
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.metrics import MetricsRegistry
-from odradek.broker.replication._leader import isr_changes as changes
-from odradek.broker.replication._throttling.replica_traffic import ReplicaTraffic
-from odradek.broker.replication._throttling.throttle import ReplicationThrottles
+from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
+from odradek.broker.replication.leader import isr_changes as changes
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.replica_manager import ReplicaManager
+from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.replication.throttle import ReplicationThrottles
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager
-from odradek.log.partition.offset_metadata import LogOffsetMetadata
-from odradek.log.records.validation import AppendOrigin
+from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
+from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import (

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.cli._admin import delete_records
-from odradek.cli._groups.offset_import import offsets_of_file
+from odradek.cli.admin.offset_import import offsets_of_file
+from odradek.cli.records import delete_records
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode

@@ -9,19 +9,19 @@ import sys
 import click
 import pytest
 
-from odradek.cli._connection import profiles
-from odradek.cli._records.produce_input import BadLine, LineReader, encoded, parse_json
-from odradek.cli._replicas.reassignment_files import read_topics
+from odradek.cli.connection import profiles
+from odradek.cli.records.produce_input import BadLine, LineReader, encoded, parse_json
+from odradek.cli.replicas.reassignment_files import read_topics
 from odradek.client.errors import CommandError
 from odradek.log.files.properties_text import parse_properties
-from odradek.network import text_files
-from odradek.network._input_limits import MAX_DEPTH, LimitError, load_json, load_toml
-from odradek.schemas import registry
+from odradek.network.inputs import text_files
+from odradek.network.inputs.limits import MAX_DEPTH, LimitError, load_json, load_toml
 from odradek.schemas.errors import SchemaError
-from odradek.schemas.registry import FolderRegistry
+from odradek.schemas.registry import client
+from odradek.schemas.registry.client import FolderRegistry
 from odradek.schemas.values import ValueEncoder
 from odradek.spark_jobs.jobs import reassignment_plan
-from odradek.testing._env_file import read_env_file
+from odradek.testing.env_file import read_env_file
 from tests.support.cluster import ROOT, python_environment
 from tests.support.commands import run
 
@@ -74,7 +74,7 @@ def test_huge_files_of_the_server_profiles_and_containers(huge):
 
 
 def test_the_schemas_of_a_folder_share_one_limit(tmp_path, monkeypatch):
-    monkeypatch.setattr(registry, "MAX_BYTES", 1 << 20)
+    monkeypatch.setattr(client, "MAX_BYTES", 1 << 20)
     for number in range(3):
         (tmp_path / f"{number}.avsc").write_text('"int"' + " " * 400_000)
     with pytest.raises(SchemaError, match="larger than 1 MiB together"):

@@ -6,7 +6,7 @@ import ssl
 
 import pytest
 
-from odradek.broker.replication._leader_appender import DiskFullError
+from odradek.broker.replication.leader_appender import DiskFullError
 from odradek.client.cures import describe, unreachable
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode

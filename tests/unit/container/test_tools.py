@@ -3,14 +3,14 @@
 import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.cli._connection import local_broker, profiles
-from odradek.cli._kafka_tools.table import TOOLS
+from odradek.cli.connection import local_broker, profiles
 from odradek.cli.main import odradek
-from odradek.container._local_broker import FILE_NAME, announce, describe
+from odradek.container.configuration.planning import write_files
+from odradek.container.kafka_tool_flags import TOOLS
 from odradek.container.layout import Layout
-from odradek.container.planning import write_files
+from odradek.container.local_broker import FILE_NAME, announce, describe
 from odradek.container.tools import tool_for
-from odradek.dev.processes import free_ports
+from odradek.dev.children.child import free_ports
 from tests.support.compose import DOCKER, services
 
 
@@ -69,7 +69,7 @@ def test_commands_find_the_broker_of_their_container(container, monkeypatch, pro
     write_files(plan)
     announce(plan.layout, KafkaConfig(plan.settings | {"listener.security.protocol.map": protocols}))
     monkeypatch.setenv(local_broker.VARIABLE, str(plan.layout.runtime / FILE_NAME))
-    monkeypatch.setattr("odradek.dev.running.running_clusters", list)
+    monkeypatch.setattr("odradek.dev.discovery.running.running_clusters", list)
     assert profiles.find(None, {profiles.FILE: str(container.path("none"))}).servers == default
     assert profiles.find(None, {profiles.SERVERS: "other:1"}).servers == "other:1"
     assert local_broker.reachable("PLAINTEXT://localhost:9092") == for_localhost

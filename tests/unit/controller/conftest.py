@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.controller.zk.kazoo.session import KazooSession
 from tests.unit.controller.harness import Harness
 
 

@@ -10,12 +10,12 @@ from typing import Any
 
 from kazoo.protocol.states import Callback
 
-from odradek.broker.config.versions import MetadataVersion
+from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
-from odradek.controller.zk.admin import AdminZkClient
+from odradek.controller.topics.admin import AdminZkClient
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.payloads import BrokerInfo, EndPoint, PartitionState
+from odradek.controller.zk.znodes.payloads import BrokerInfo, EndPoint, PartitionState
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import (

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from odradek.controller.states import PartitionStatus, ReplicaStatus
-from odradek.controller.zk import paths
 from odradek.controller.zk.ops import SetData
-from odradek.controller.zk.payloads import PartitionState, ReplicaAssignment, TopicZnode, encode_broker
 from odradek.controller.zk.session import SessionExpiredError
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import PartitionState, ReplicaAssignment, TopicZnode, encode_broker
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.allocate_producer_ids import (

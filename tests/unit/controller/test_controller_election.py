@@ -7,15 +7,15 @@ from collections.abc import Callable
 
 import pytest
 
-from odradek.controller.registration import RETRY_MS
-from odradek.controller.zk import paths
+from odradek.controller.brokers.registration import RETRY_MS
 from odradek.controller.zk.ops import Delete, SetData
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrRequest
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest
 from tests.unit.controller.harness import Harness, broker_info, tp
-from tests.unit.controller.test_session import expire
+from tests.unit.controller.zk.kazoo.test_session import expire
 
 pytestmark = pytest.mark.both_zookeepers
 

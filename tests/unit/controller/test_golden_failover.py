@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from odradek.controller.states import PartitionStatus, ReplicaStatus
-from odradek.controller.zk import payloads
 from odradek.controller.zk.ops import Create, Multi, SetData
+from odradek.controller.zk.znodes import payloads
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrRequest
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest

@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 
 from odradek.log.config import LogConfig
-from odradek.log.files.segment import LogSegment
-from odradek.log.management.loader import LoadOptions, open_log
-from odradek.log.partition._leader_appends import LogAppendInfo
-from odradek.log.partition.fetch_data import FetchIsolation
-from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.partition.leader_appends import LogAppendInfo
+from odradek.log.partition.local.fetch_data import FetchIsolation
+from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.log.records.validation import AppendOrigin
+from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.recovery.loader import LoadOptions, open_log
+from odradek.log.segments.segment import LogSegment
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock

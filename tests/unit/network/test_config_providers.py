@@ -4,16 +4,16 @@ import pickle
 
 import pytest
 
+from odradek.broker.config.dynamic.view import ConfigView
 from odradek.broker.config.honoured import warnings
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
-from odradek.broker.config.view import ConfigView
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import ProviderError, has_placeholder, resolve
 from odradek.network.sasl.jaas import JaasError, format_module, parse_single
-from odradek.spark_jobs._settings.connection import connection_options
-from odradek.spark_jobs._settings.options import ReadOptions
-from odradek.spark_jobs.option_table import OptionError
+from odradek.spark_jobs.options.checks import OptionError
+from odradek.spark_jobs.options.connection import connection_options
+from odradek.spark_jobs.options.read import ReadOptions
 from tests.support.providers import PACKAGE, PROVIDERS
 
 BROKER = {"zookeeper.connect": "127.0.0.1:1", **PROVIDERS}

@@ -14,8 +14,8 @@ from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, Proto
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import message_factory
 
-from odradek.schemas import registry
-from odradek.schemas.protobuf import compile_schema
+from odradek.schemas.protobuf.schema import compile_schema
+from odradek.schemas.registry import client as registry
 from odradek.schemas.values import RecordError, ValueDecoder, ValueEncoder
 from tests.support.schema_registries import framed
 

@@ -11,14 +11,14 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import SerializationContext
 
-from odradek.broker.console.records.browse import fits, shown
+from odradek.broker.console.api.records import fits, shown
 from odradek.broker.console.records.registry_values import RegistryDecoder, RegistryLookups
-from odradek.broker.console.records.schema_worker import SchemaWorker
-from odradek.cli._records.consuming.formats import Fields
-from odradek.cli._records.schema_options import decoders, decoding_options
+from odradek.broker.console.schemas.worker import SchemaWorker
+from odradek.cli.records.consuming.formats import Fields
+from odradek.cli.records.schema_options import decoders, decoding_options
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
-from odradek.schemas.registry import open_registry
+from odradek.schemas.registry.client import open_registry
 from odradek.schemas.values import RecordError, ValueDecoder
 from tests.support.schema_registries import folder, framed, mock_registry
 from tests.unit.schemas.test_confluent import message_class

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.schemas.framing import message_path, path_bytes
-from odradek.schemas.registry import AVRO, JSON, PROTOBUF, FolderRegistry, Schema, open_registry
+from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF, FolderRegistry, Schema, open_registry
 from odradek.schemas.values import (
     RecordError,
     RegistryError,
@@ -324,9 +324,9 @@ def test_a_folder_with_invalid_subjects(tmp_path):
 WITHOUT_EXTRAS = """
 import sys
 sys.modules.update(dict.fromkeys(["pyspark", "pyarrow", "numpy", "fastavro", "google.protobuf", "fastjsonschema"]))
-import odradek.cli._records.schema_options
+import odradek.cli.records.schema_options
 assert not any(name.startswith("odradek.schemas") for name in sys.modules)
-from odradek.schemas.registry import Schema
+from odradek.schemas.registry.client import Schema
 from odradek.schemas.values import UnsupportedSchemaError, ValueEncoder
 for kind in ("AVRO", "PROTOBUF", "JSON"):
     try:
@@ -344,7 +344,7 @@ def test_the_extra_is_imported_only_when_needed_and_named_when_missing():
 
 
 def test_an_outage_is_reported_without_the_login_in_a_url(monkeypatch):
-    monkeypatch.setattr("odradek.schemas.registry.pause", lambda *_: None)
+    monkeypatch.setattr("odradek.schemas.registry.client.pause", lambda *_: None)
     monkeypatch.setattr("odradek.network.http_client.get", lambda *_: (503, b""))
     with pytest.raises(RegistryError) as raised:
         open_registry("http://127.0.0.1:1,http://me:hun@ter2@127.0.0.1:2/a").by_id(1)

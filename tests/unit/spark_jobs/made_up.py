@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.spark_jobs._settings.options import EARLIEST, Partition, ReadOptions
+from odradek.spark_jobs.options.read import EARLIEST, Partition, ReadOptions
 from odradek.timer.clock import ManualClock
 
 BASE = {"kafka.bootstrap.servers": "h:1"}

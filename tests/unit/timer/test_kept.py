@@ -1,8 +1,8 @@
 """An operation that keeps its entry in the timer from one wait to the next."""
 
-from odradek.timer._kept import KeptOperation, KeptPurgatory
 from odradek.timer.clock import ManualClock
 from odradek.timer.executor import InlineExecutor
+from odradek.timer.kept import KeptOperation, KeptPurgatory
 from odradek.timer.timer import SystemTimer
 
 

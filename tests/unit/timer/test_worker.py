@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from odradek.broker.metrics import MetricsRegistry
+from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.timer.clock import ManualClock, SystemClock
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.worker import GROUP, MAX_BACKOFF_MS, TYPE, OnError, Worker, Workers

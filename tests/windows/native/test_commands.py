@@ -111,7 +111,7 @@ win32console.GenerateConsoleCtrlEvent(0, 0)
 DENIED = """
 import os, pathlib, pywintypes, win32file
 from odradek.client.errors import CommandError
-from odradek.dev.data_directory import prepare_directory
+from odradek.dev.cluster.data_directory import prepare_directory
 
 def create_file(*_):
     raise pywintypes.error(5, "CreateFile", "Access is denied")
@@ -149,7 +149,7 @@ def test_a_data_directory_that_denies_new_files_is_refused(tmp_path):
 
 
 def test_any_text_can_be_written_to_nul():
-    program = "from odradek._platform.streams import prepare_streams; prepare_streams(); print('\\u6f22')"
+    program = "from odradek.platform.streams import prepare_streams; prepare_streams(); print('\\u6f22')"
     subprocess.run([sys.executable, "-c", program], stdout=subprocess.DEVNULL, check=True)
 
 

@@ -1,4 +1,4 @@
-"""The calls of `odradek._platform` behave as those of POSIX."""
+"""The calls of `odradek.platform` behave as those of POSIX."""
 
 import contextlib
 import os as real_os
@@ -14,9 +14,9 @@ import psutil
 import pytest
 from support import eventually, have_ended, hold, python
 
-from odradek._platform import processes
-from odradek._platform.files import HeldError, fcntl, long_path, os, plain_path, waiting_at_most
-from odradek._platform.sockets import Selector
+from odradek.platform import processes
+from odradek.platform.files import HeldError, fcntl, long_path, os, plain_path, waiting_at_most
+from odradek.platform.sockets import Selector
 
 BYTES = b"a\r\nb\n\x1a\x00c"
 
@@ -102,8 +102,8 @@ def test_the_name_of_a_mapped_file_is_free_once_it_is_deleted(tmp_path, monkeypa
 def test_a_start_names_the_folder_that_it_waits_for(tmp_path):
     program = """
 import os
-from odradek._platform.files import waiting_at_most
-from odradek.log.management import strays
+from odradek.platform.files import waiting_at_most
+from odradek.log.recovery import strays
 os.mkdir("held-0")
 file = open("held-0/file", "w")
 strays.logger.addFilter(lambda record: print(record.getMessage()) or file.close())
@@ -184,8 +184,8 @@ def test_a_channel_outlasts_a_caller_that_resets_its_connection(monkeypatch):
 
 SERVER = """
 import os, subprocess, sys
-from odradek.dev.parent import end_with_parent
-from odradek.dev.stop_request import StopRequest
+from odradek.dev.children.parent import end_with_parent
+from odradek.dev.children.stop_request import StopRequest
 end_with_parent()
 stop = StopRequest()
 helper = subprocess.Popen([sys._base_executable, "-c", "input()"], stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)

@@ -34,7 +34,7 @@ os.rmdir(folder)
 def test_a_refused_connection_is_slow_except_for_ours():
     program = """
 import socket
-from odradek._platform.sockets import connect
+from odradek.platform.sockets import connect
 with socket.create_server(("127.0.0.1", 0)) as listener:
     address = listener.getsockname()
 for attempt in (socket.create_connection, connect):

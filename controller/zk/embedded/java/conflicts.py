@@ -8,11 +8,11 @@ import shlex
 from collections.abc import Callable
 from pathlib import Path
 
-from odradek.controller.zk.embedded import snapshots
-from odradek.controller.zk.embedded.frames import StoreError
 from odradek.controller.zk.embedded.java.store import JavaStore
-from odradek.controller.zk.embedded.machine import Limits, Machine
-from odradek.controller.zk.embedded.sessions import Sessions
+from odradek.controller.zk.embedded.state.machine import Limits, Machine
+from odradek.controller.zk.embedded.state.sessions import Sessions
+from odradek.controller.zk.embedded.storage import snapshots
+from odradek.controller.zk.embedded.storage.frames import StoreError
 
 _MAX_CLUSTER_IDS = 3
 

@@ -18,12 +18,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from odradek.controller.zk.embedded import snapshots
-from odradek.controller.zk.embedded.frames import StoreError, write_durably
 from odradek.controller.zk.embedded.java import conflicts
 from odradek.controller.zk.embedded.java.store import JavaStore
-from odradek.controller.zk.embedded.machine import Machine
-from odradek.controller.zk.embedded.store import FileStore
+from odradek.controller.zk.embedded.state.machine import Machine
+from odradek.controller.zk.embedded.storage import snapshots
+from odradek.controller.zk.embedded.storage.frames import StoreError, write_durably
+from odradek.controller.zk.embedded.storage.store import FileStore
 
 RECEIPT = "imported.json"
 _ACL_SCHEMES = ("world", "digest", "ip")

@@ -11,13 +11,14 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import ClassVar
 
-from odradek.controller.zk.embedded import codes, owners
-from odradek.controller.zk.embedded.decoding import decode_acls
-from odradek.controller.zk.embedded.frames import StoreError
 from odradek.controller.zk.embedded.java.snapshot import Snapshot
 from odradek.controller.zk.embedded.java.transaction_log import Entry
-from odradek.controller.zk.embedded.jute import JuteError, Reader
-from odradek.controller.zk.embedded.tree import Node, Tree
+from odradek.controller.zk.embedded.protocol import codes
+from odradek.controller.zk.embedded.protocol.decoding import decode_acls
+from odradek.controller.zk.embedded.protocol.jute import JuteError, Reader
+from odradek.controller.zk.embedded.state import owners
+from odradek.controller.zk.embedded.state.tree import Node, Tree
+from odradek.controller.zk.embedded.storage.frames import StoreError
 
 _DIGEST_BYTES = 12
 

@@ -10,12 +10,12 @@ import zlib
 from dataclasses import dataclass
 from pathlib import Path
 
-from odradek.controller.zk.embedded import acls
-from odradek.controller.zk.embedded.decoding import decode_acls
-from odradek.controller.zk.embedded.frames import StoreError
-from odradek.controller.zk.embedded.jute import JuteError, Reader, long_bytes, text_bytes
-from odradek.controller.zk.embedded.transaction_codec import decode_stat
-from odradek.controller.zk.embedded.tree import Node
+from odradek.controller.zk.embedded.protocol.decoding import decode_acls
+from odradek.controller.zk.embedded.protocol.jute import JuteError, Reader, long_bytes, text_bytes
+from odradek.controller.zk.embedded.state import acls
+from odradek.controller.zk.embedded.state.tree import Node
+from odradek.controller.zk.embedded.storage.frames import StoreError
+from odradek.controller.zk.embedded.storage.transaction_codec import decode_stat
 
 _MAGIC = b"ZKSN\0\0\0\2"
 _HEADER_BYTES = 16

@@ -7,13 +7,13 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from odradek.controller.zk.embedded.frames import StoreError
 from odradek.controller.zk.embedded.java.replay import Replay
 from odradek.controller.zk.embedded.java.snapshot import read_snapshot
 from odradek.controller.zk.embedded.java.transaction_log import read_log
-from odradek.controller.zk.embedded.jute import JuteError
-from odradek.controller.zk.embedded.machine import Machine
-from odradek.controller.zk.embedded.sessions import Sessions
+from odradek.controller.zk.embedded.protocol.jute import JuteError
+from odradek.controller.zk.embedded.state.machine import Machine
+from odradek.controller.zk.embedded.state.sessions import Sessions
+from odradek.controller.zk.embedded.storage.frames import StoreError
 
 # Where `--java` keeps the files, where the official image keeps the logs, and the layout of ZooKeeper's own dataDir.
 _FOLDERS = ("data/version-2", "datalog/version-2", "version-2")

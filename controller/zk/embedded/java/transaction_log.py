@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
-from odradek.controller.zk.embedded.frames import StoreError
-from odradek.controller.zk.embedded.jute import Reader
+from odradek.controller.zk.embedded.protocol.jute import Reader
+from odradek.controller.zk.embedded.storage.frames import StoreError
 
 # 64 times the default jute.maxbuffer. A greater length is reported as damage.
 MAX_ENTRY_BYTES = 64 << 20

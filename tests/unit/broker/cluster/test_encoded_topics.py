@@ -6,7 +6,7 @@ import pytest
 
 from odradek.broker.api import metadata
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.broker.replication._leader.isolation import Isolation
+from odradek.broker.replication.leader.isolation import Isolation
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataTopicState
 from tests.unit.broker.cluster.test_metadata_cache import told

@@ -9,11 +9,11 @@ import pytest
 
 from odradek.broker.cluster.feature_listener import FeatureListener, IncompatibleFeaturesError
 from odradek.broker.cluster.features import Features
-from odradek.controller.zk import paths
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.ops import Delete
-from odradek.controller.zk.payloads import FeatureZnode
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import FeatureZnode
 from odradek.timer.clock import SystemClock
 
 WAIT_MS = 60_000

@@ -2,12 +2,12 @@
 
 import pytest
 
-from odradek.broker.assembly._topic_registry import WAIT_MS, ZooKeeperTopics
-from odradek.broker.cluster._missed_deletions import RETRY_MS, MissedDeletions
+from odradek.broker.assembly.coordinators.topic_registry import WAIT_MS, ZooKeeperTopics
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.controller.zk import paths
+from odradek.broker.cluster.missed_deletions import RETRY_MS, MissedDeletions
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.payloads import PartitionState, encode_partition_state
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import PartitionState, encode_partition_state
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.update_metadata import (
     UpdateMetadataPartitionState,

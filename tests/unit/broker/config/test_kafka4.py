@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from odradek.broker.config.group_keys import GROUP_KEYS, group_warnings, validate_group_overrides
+from odradek.broker.config.dynamic.view import ConfigView
+from odradek.broker.config.group_config import GROUP_KEYS, group_warnings, validate_group_overrides
 from odradek.broker.config.honoured import warnings
 from odradek.broker.config.kafka4 import MIGRATION_POLICY, PROTOCOLS, consumer_protocol_switch
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.share_settings import share_warnings
-from odradek.broker.config.view import ConfigView
-from odradek.broker.groups.consumer.config import ConsumerGroupConfig
+from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig
 
 
 def config(settings=()):

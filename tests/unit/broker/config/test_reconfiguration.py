@@ -3,10 +3,10 @@ from __future__ import annotations
 from typing import Any, cast
 
 from odradek.broker.assembly.reconfiguration import Reconfiguration
-from odradek.broker.config.broker_keys import BROKER_KEYS
-from odradek.broker.config.dynamic_checks import OF_NEW_LISTENERS
+from odradek.broker.config.dynamic.checks import OF_NEW_LISTENERS
 from odradek.broker.config.honoured import NOT_HONOURED
-from odradek.broker.config.keys import UpdateMode
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.definition import UpdateMode
 
 
 def test_every_key_that_can_be_changed_has_a_receiver() -> None:

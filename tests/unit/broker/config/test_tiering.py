@@ -5,18 +5,18 @@ from contextlib import nullcontext
 
 import pytest
 
-from odradek.broker._tiering.broker_store import BrokerStore
-from odradek.broker._tiering.settings import TieringSettings
-from odradek.broker._tiering.shared import Tiering
+from odradek.broker.assembly.settings import supported_features
+from odradek.broker.config.dynamic.view import ConfigView
 from odradek.broker.config.honoured import warnings
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
-from odradek.broker.config.view import ConfigView
-from odradek.broker.server_settings import supported_features
-from odradek.broker.start_failures import explain
-from odradek.log._remote.probe import UnsuitableStore
-from odradek.log._remote.store import StoreError
+from odradek.broker.server.start_failures import explain
+from odradek.broker.tiering.broker_store import BrokerStore
+from odradek.broker.tiering.settings import TieringSettings
+from odradek.broker.tiering.shared import Tiering
+from odradek.log.remote.store.interface import StoreError
+from odradek.log.remote.store.probe import UnsuitableStore
 from odradek.timer.clock import ManualClock
 from tests.support.memory_store import MemoryStore
 

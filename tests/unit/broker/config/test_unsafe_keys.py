@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.broker.config.honoured import check_honoured, warnings
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.network.client.librdkafka_keys import with_java_keys
 from odradek.network.client.security import client_security
 from tests.support.cluster import CLOCK

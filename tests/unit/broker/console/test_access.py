@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.broker.console.access import Doorkeeper, Problem, check_post, host_name, is_loopback
-from odradek.broker.http.messages import HttpRequest
+from odradek.broker.monitoring.http.messages import HttpRequest
 
 
 def request(peer: str = "127.0.0.1", method: str = "GET", **headers: str) -> HttpRequest:

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.broker.console.access import Problem
-from odradek.broker.console.api.question import Question
+from odradek.broker.console.question import Question
 
 JSON_VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(),

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from odradek.broker.console.internals.requests import PARTS, SLOWEST, RequestWatch
-from odradek.network.server.request_metrics import parts_ns
+from odradek.network.server.requests.metrics import parts_ns
 
 MS = 1_000_000
 

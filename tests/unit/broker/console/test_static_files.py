@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from odradek.broker.console.static_files import StaticFiles
-from odradek.broker.http.messages import HttpRequest
+from odradek.broker.monitoring.http.messages import HttpRequest
 from tests.support.paths import ROOT
 
 STATIC = ROOT / "broker" / "console" / "static"

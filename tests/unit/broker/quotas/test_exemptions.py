@@ -9,8 +9,8 @@ import pytest
 
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.quotas.quotas import Quotas
-from odradek.broker.replication._leader.isolation import Isolation
+from odradek.broker.quotas.manager import Quotas
+from odradek.broker.replication.leader.isolation import Isolation
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.quota_call import QuotaCall
@@ -19,8 +19,8 @@ from odradek.broker.requests.start_gate import StartGate
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest, ControlledShutdownResponse
-from odradek.network.server.connection_info import ConnectionInfo
-from odradek.network.server.request import SEND, START_THROTTLING, Request
+from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.requests.request import SEND, START_THROTTLING, Request
 from odradek.timer.clock import ManualClock
 from odradek.timer.metrics import NULL_METRICS
 

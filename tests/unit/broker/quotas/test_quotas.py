@@ -9,12 +9,12 @@ from collections.abc import Mapping
 import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
-from odradek.broker.metrics import MetricsRegistry
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.quotas import client_quota
 from odradek.broker.quotas.client_quota import ClientQuota
 from odradek.broker.quotas.limits import DEFAULT, Limits
-from odradek.broker.quotas.quotas import Quotas
+from odradek.broker.quotas.manager import Quotas
 from odradek.broker.quotas.rates import QuotaRate, TokenBucket, Window
 from odradek.timer.clock import ManualClock
 

@@ -7,9 +7,9 @@ from typing import Any, cast
 
 import pytest
 
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listeners import Endpoint
-from odradek.broker.metrics import MetricsRegistry
+from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.security.certificate_watch import CertificateWatch
 from odradek.broker.security.listeners import ListenerSecurity
 from odradek.timer.clock import ManualClock

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.security.zookeeper_login import zookeeper_login
 
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"

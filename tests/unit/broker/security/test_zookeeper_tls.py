@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.security.zookeeper_tls import ZooKeeperTls, zookeeper_tls
 from tests.support.certificates import PASSWORD, Authority
 

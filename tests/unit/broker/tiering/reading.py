@@ -6,21 +6,21 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker._tiering.broker_store import BrokerStore
-from odradek.broker._tiering.read_metrics import ReadMetrics
-from odradek.broker._tiering.reader_pool import ReaderPool
-from odradek.broker._tiering.remote_reads import RemoteReads
-from odradek.broker._tiering.shared import Tiering
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.results import FetchParams, FetchPartitionData
-from odradek.log._remote import manifest_format
-from odradek.log._remote.batches import batches_in
-from odradek.log._remote.manifest import Manifest
-from odradek.log._remote.retention import delete_uploaded_segments
-from odradek.log._remote.upload import Upload
-from odradek.log.partition._producer_replay import producer_snapshot_at
-from odradek.log.partition.fetch_data import FetchIsolation
-from odradek.log.records.validation import AppendOrigin
+from odradek.broker.tiering.broker_store import BrokerStore
+from odradek.broker.tiering.reads.metrics import ReadMetrics
+from odradek.broker.tiering.reads.reader_pool import ReaderPool
+from odradek.broker.tiering.reads.tier import RemoteReads
+from odradek.broker.tiering.shared import Tiering
+from odradek.log.partition.local.fetch_data import FetchIsolation
+from odradek.log.partition.producer_replay import producer_snapshot_at
+from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.remote import manifest_format
+from odradek.log.remote.batches import batches_in
+from odradek.log.remote.leader.retention import delete_uploaded_segments
+from odradek.log.remote.manifest import Manifest
+from odradek.log.remote.upload import Upload
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrPartitionState,
@@ -200,7 +200,7 @@ class TieredBroker(LeadingBroker):
 
 @pytest.fixture(autouse=True)
 def small_chunks(monkeypatch):
-    monkeypatch.setattr("odradek.log._remote.upload.CHUNK_BYTES", CHUNK)
+    monkeypatch.setattr("odradek.log.remote.upload.CHUNK_BYTES", CHUNK)
 
 
 @pytest.fixture

@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from odradek.broker._tiering.offset_reads import OffsetReads
-from odradek.broker._tiering.partition_jobs import PartitionJobs
-from odradek.broker._tiering.remote_view import Views
+from odradek.broker.tiering.partition_jobs import PartitionJobs
+from odradek.broker.tiering.reads.offsets import OffsetReads
+from odradek.broker.tiering.reads.view import Views
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from tests.unit.broker.tiering import reading
 

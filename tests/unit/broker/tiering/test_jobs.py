@@ -2,11 +2,11 @@
 
 from types import SimpleNamespace
 
-from odradek.broker._tiering.copy_quota import CopyQuota
-from odradek.broker._tiering.jobs import JobPool
-from odradek.broker._tiering.retries import Retries
-from odradek.broker._tiering.settings import Quota
-from odradek.log._remote.store import StoreError
+from odradek.broker.tiering.copy_quota import CopyQuota
+from odradek.broker.tiering.jobs import JobPool
+from odradek.broker.tiering.retries import Retries
+from odradek.broker.tiering.settings import Quota
+from odradek.log.remote.store.interface import StoreError
 from odradek.timer.clock import ManualClock, SystemClock
 from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.worker import Workers

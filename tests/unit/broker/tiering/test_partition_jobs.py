@@ -6,12 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker._tiering.jobs import JobPool
-from odradek.broker._tiering.partition_jobs import BRIEF_WAIT_MS, FirstLooks, PartitionJobs, Shared
-from odradek.broker.replication._replica import events
-from odradek.broker.replication._replica.state import StoreWait
 from odradek.broker.replication.partition import Partition
-from odradek.log._directory.admission import State
+from odradek.broker.replication.replica import events
+from odradek.broker.replication.replica.state import StoreWait
+from odradek.broker.tiering.jobs import JobPool
+from odradek.broker.tiering.partition_jobs import BRIEF_WAIT_MS, FirstLooks, PartitionJobs, Shared
+from odradek.log.directory.admission import State
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.worker import Workers

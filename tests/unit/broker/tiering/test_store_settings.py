@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.assembly._tiering import open_tiering
+from odradek.broker.assembly.tiering import open_tiering
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys.definition import ConfigError
 
 
 def test_a_misspelled_option_is_refused(tmp_path):

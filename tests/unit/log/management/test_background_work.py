@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.cleaner.manager import ABORTED
+from odradek.log.cleaner.threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManagerSettings
 from odradek.log.partition.leader_epoch import LeaderEpochCache
-from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from tests.support.polling import TIMEOUT_S, eventually

@@ -26,7 +26,7 @@ def test_a_failing_directory_goes_offline_and_the_others_go_on(tmp_path: Path, m
         raise OSError(5, "Input/output error")
 
     with monkeypatch.context() as patch:
-        patch.setattr("odradek.log.files.file_records.pwrite_fully", fail)
+        patch.setattr("odradek.log.segments.file_records.pwrite_fully", fail)
         with pytest.raises(StorageError):
             append(bad, b"lost")
     assert broker.failed == [str(x)]

@@ -1,7 +1,7 @@
 """Extra blocks that are not preallocated. `tests/faults/test_preallocations.py` has those of XFS."""
 
 from odradek.log.config import LogConfig
-from odradek.log.management._preallocations import Preallocations
+from odradek.log.management.preallocations import Preallocations
 from odradek.log.topic_partition import TopicPartition
 from tests.unit.log.harness import append
 from tests.unit.log.management.manager_harness import Broker, crash, new
@@ -13,7 +13,7 @@ def test_a_futile_release_ends_early_since_the_sampler_waits_for_it(tmp_path, mo
     for _ in range(30):
         append(log, b"v")
         log.roll()
-    monkeypatch.setattr("odradek.log.management._preallocations._excess", lambda _: 1 << 20)
+    monkeypatch.setattr("odradek.log.management.preallocations._excess", lambda _: 1 << 20)
     monkeypatch.setattr("os.truncate", lambda path, _: truncated.append(path))
     preallocations = Preallocations(lambda: [log], log.parent_dir)
     assert preallocations.measure() >= 30 << 20

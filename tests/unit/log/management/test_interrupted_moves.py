@@ -12,7 +12,7 @@ from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
 from odradek.log.management.manager import LogManager
-from odradek.log.management.manager_settings import LogManagerSettings
+from odradek.log.management.settings import LogManagerSettings
 from odradek.log.partition.partition_log import PartitionLog
 from tests.unit.log.harness import append, contents
 from tests.unit.log.management.manager_harness import A0, A1, Broker, crash, new

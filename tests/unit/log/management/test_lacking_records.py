@@ -2,10 +2,10 @@
 
 import pytest
 
-from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.management import _lacking_records
+from odradek.log.management import lacking_records
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import Record
+from odradek.log.segments.txn_index import AbortedTxn
 from tests.support.batches import build_batch
 
 LOG = [(b"a", b"1"), (b"b", b"1"), (b"a", b"2"), (b"b", None), (b"a", b"aborted"), (b"c", b"1")]
@@ -20,7 +20,7 @@ def batches(offsets):
 
 
 def lacking(kept, offsets=range(6)):
-    return sorted(_lacking_records.lacking_offsets(batches(range(6)), lambda: batches(kept), ABORTED, offsets))
+    return sorted(lacking_records.lacking_offsets(batches(range(6)), lambda: batches(kept), ABORTED, offsets))
 
 
 @pytest.mark.parametrize(
@@ -44,5 +44,5 @@ def test_records_below_the_log_start_offset_do_not_count():
 
 
 def test_no_loss_is_missed_in_several_passes(monkeypatch):
-    monkeypatch.setattr(_lacking_records, "_RECORDS_PER_PASS", 1)
+    monkeypatch.setattr(lacking_records, "_RECORDS_PER_PASS", 1)
     assert lacking([3]) == [0, 2, 5]

@@ -1,7 +1,7 @@
 """What a repair writes in the place of offsets that are given up."""
 
-from odradek.log.management._lost_markers import with_lost_markers
-from odradek.log.partition._scrubbing import inspect_segment
+from odradek.log.integrity.scrubbing import inspect_segment
+from odradek.log.management.lost_markers import with_lost_markers
 from odradek.log.records.batch import HEADER
 from tests.unit.log.harness import Harness, append
 

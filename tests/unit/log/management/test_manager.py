@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log.background import DELAY_MS
 from odradek.log.errors import (
     InconsistentMetadataError,
     InconsistentTopicIdError,
@@ -16,6 +15,7 @@ from odradek.log.errors import (
 from odradek.log.files.meta_properties import MetaProperties, read_meta_properties
 from odradek.log.management.log_dir import LogDirLockedError
 from odradek.log.partition.follower_appends import append_unflushed
+from odradek.log.partition.local.background import DELAY_MS
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from tests.support.appends import append_as_leader

@@ -9,18 +9,18 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files._read_errors import PAGE_BYTES, SPREAD_MS, SPREAD_PLACES
-from odradek.log.files.split import copy_range
-from odradek.log.management import _scrubber
-from odradek.log.partition._damage import damage_of
+from odradek.log.files.read_errors import PAGE_BYTES, SPREAD_MS, SPREAD_PLACES
+from odradek.log.management import scrubber as _scrubber
+from odradek.log.partition.damage import damage_of
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import Record
-from odradek.log.records.validation import AppendOrigin
+from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.segments.split import copy_range
 from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
+from tests.unit.log.cleaner.test_cleaner import _clean
 from tests.unit.log.harness import TP
 from tests.unit.log.management import test_scrub
-from tests.unit.log.test_cleaner import _clean
 
 BATCHES = 100
 

@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 
 from odradek.log.errors import CorruptRecordError, StorageError
-from odradek.log.files._page_cache import is_cached
-from odradek.log.management._scrubber import read_sparing_cache
 from odradek.log.management.manager import LogManager, LogManagerSettings
-from odradek.log.partition._damage import damage_of
-from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.management.scrubber import read_sparing_cache
+from odradek.log.partition.damage import damage_of
+from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.log.records.validation import AppendOrigin
+from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.records.visibility import is_hidden
 from odradek.log.tools.verify import Severity, Verifier
+from odradek.platform.page_cache import is_cached
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
@@ -28,8 +28,8 @@ from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 from tests.support.platforms import linux_only
 from tests.support.spoiling import evict
+from tests.unit.log.cleaner.test_cleaner import COMPACT, _clean
 from tests.unit.log.harness import TP
-from tests.unit.log.test_cleaner import COMPACT, _clean
 
 CONFIG = replace(COMPACT, segment_bytes=700)
 
@@ -217,7 +217,7 @@ def test_a_pass_keeps_its_rate_and_resumes_after_a_restart(tmp_path, monkeypatch
     broker.write(12)
     bases, checked = [each.base_offset for each in broker.log.segments], []
     monkeypatch.setattr(
-        "odradek.log.management._scrubber.read_sparing_cache",
+        "odradek.log.management.scrubber.read_sparing_cache",
         lambda fd, size, at: checked.append(os.fstat(fd).st_ino) or os.pread(fd, size, at),
     )
     inodes = [os.stat(each.path).st_ino for each in broker.log.segments]

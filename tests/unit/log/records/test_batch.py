@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import LOG_APPEND_TIME, MAX_INT32, RecordBatch, decrement_sequence, increment_sequence
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import (
     BatchBuilder,
     ControlType,

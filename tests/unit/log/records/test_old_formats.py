@@ -11,7 +11,7 @@ from odradek.log.errors import (
     UnsupportedCompressionTypeError,
 )
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.compression import Codec, decompress
+from odradek.log.records.compression.codecs import Codec, decompress
 from odradek.log.records.old_formats import LegacyBatch, encode_message, encode_wrapper, iter_entries
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from tests import sized
@@ -111,7 +111,7 @@ def test_bad_wrappers(value: bytes | None) -> None:
 
 
 def test_no_inner_message_and_nested_wrappers() -> None:
-    from odradek.log.records.compression import compress
+    from odradek.log.records.compression.codecs import compress
 
     empty = LegacyBatch(encode_message(1, 5, NOW, None, compress(Codec.GZIP, b""), codec=Codec.GZIP))
     nested = encode_wrapper(1, RECORDS, Codec.GZIP)

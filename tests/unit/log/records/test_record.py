@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from odradek.log.errors import DecompressionError, InvalidRecordError, RecordTooLargeError
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.compression import Codec, compress
+from odradek.log.records.compression.codecs import Codec, compress
 from odradek.log.records.record import BatchBuilder, Record, iter_keys, iter_records
 from odradek.log.records.varint import decode_varint, decode_varlong, encode_varint, encode_varlong
 from tests import sized

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.log.errors import InvalidRecordError
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder, iter_records
 from odradek.log.records.record_values import record_values
 

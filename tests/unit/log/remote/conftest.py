@@ -1,6 +1,6 @@
 import pytest
 
-from odradek.log._remote import manifest_format, upload
+from odradek.log.remote import manifest_format, upload
 from tests.support.memory_store import MemoryStore
 from tests.unit.log.remote.replicas import Replica
 

@@ -4,17 +4,17 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from odradek.log._remote.batches import batches_in
-from odradek.log._remote.intent import Contradiction, allow_displacing
-from odradek.log._remote.manifest_format import load
-from odradek.log._remote.reader import Reader
-from odradek.log._remote.remote_logs import RemoteLogs
-from odradek.log._remote.retention import apply_local_retention, apply_total_retention
-from odradek.log._remote.task import LeaderTask
-from odradek.log._remote.writer import Leadership
-from odradek.log.partition._cuts import start_after_remote
+from odradek.log.deletion.cuts import start_after_remote
 from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.records.record import iter_records
+from odradek.log.remote.batches import batches_in
+from odradek.log.remote.intent import Contradiction, allow_displacing
+from odradek.log.remote.leader.retention import apply_local_retention, apply_total_retention
+from odradek.log.remote.leader.task import LeaderTask
+from odradek.log.remote.leader.writer import Leadership
+from odradek.log.remote.manifest_format import load
+from odradek.log.remote.reader import Reader
+from odradek.log.remote.remote_logs import RemoteLogs
 from odradek.timer.chance import SeededChance
 from tests.unit.log.harness import SMALL, Harness, append
 

@@ -4,17 +4,17 @@ import random
 
 import pytest
 
-from odradek.cli._remote.verification import clusters_in
-from odradek.log._remote.layout import Place, clusters, places
-from odradek.log._remote.manifest import Manifest
-from odradek.log._remote.manifest_format import load, save
-from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import Damaged, StoreError
+from odradek.cli.remote.verification import clusters_in
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.remote.manifest import Manifest
+from odradek.log.remote.manifest_format import load, save
+from odradek.log.remote.reader import Reader
+from odradek.log.remote.store.interface import Damaged, StoreError
+from odradek.log.remote.store.layout import Place, clusters, places
 from tests import sized
 from tests.support.memory_store import MemoryStore
 from tests.unit.log.harness import append
-from tests.unit.log.test_tiered_log import abort, in_transaction
+from tests.unit.log.partition.test_tiered_log import abort, in_transaction
 
 
 def read_everything(leader):

@@ -2,19 +2,19 @@
 
 import pytest
 
-from odradek.log._remote.intent import Contradiction, accept_settings, allow_displacing, load_intent
-from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, part_file
-from odradek.log._remote.manifest_format import load_displaced
-from odradek.log._remote.rebuilding import plan_rebuild
-from odradek.log._remote.retention import delete_uploaded_segments
-from odradek.log._remote.store import Conflict, StoreError
-from odradek.log._remote.takeover import EPOCH_MARGIN
-from odradek.log._remote.writer import Deposed
+from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.partition.follower_appends import append_unflushed
-from odradek.log.partition.retention import delete_old_segments
+from odradek.log.remote.intent import Contradiction, accept_settings, allow_displacing, load_intent
+from odradek.log.remote.leader.retention import delete_uploaded_segments
+from odradek.log.remote.leader.takeover import EPOCH_MARGIN
+from odradek.log.remote.leader.writer import Deposed
+from odradek.log.remote.manifest_format import load_displaced
+from odradek.log.remote.rebuilding import plan_rebuild
+from odradek.log.remote.store.interface import Conflict, StoreError
+from odradek.log.remote.store.layout import INDEX_FILE, SNAPSHOT_FILE, part_file
+from tests.unit.log.partition.test_tiered_log import abort, in_transaction
+from tests.unit.log.remote.leader.test_leader_task import sweep
 from tests.unit.log.remote.replicas import values
-from tests.unit.log.remote.test_leader_task import sweep
-from tests.unit.log.test_tiered_log import abort, in_transaction
 
 DISABLED = {"remote_storage_enable": False, "remote_log_delete_on_disable": True}
 

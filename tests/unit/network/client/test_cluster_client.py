@@ -26,7 +26,7 @@ from odradek.network.protocol.messages.metadata import (
     MetadataResponseTopic,
 )
 from odradek.network.protocol.messages.produce import PartitionProduceResponse, ProduceResponse, TopicProduceResponse
-from odradek.network.server.request import Request
+from odradek.network.server.requests.request import Request
 from odradek.network.server.socket_server import SocketServer
 from tests.support.polling import eventually
 from tests.support.sockets import Servers, produce

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from benchmarks.async_connection import AsyncConnection
+from benchmarks.method.async_connection import AsyncConnection
 from odradek.network.client.connection import Connection, ConnectionFailed, CorrelationIds, RequestTimedOut
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest

@@ -5,10 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek.network.client import _long_waits
-from odradek.network.client._long_waits import LongWaits
+from odradek.network.client import long_waits
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import BrokerAddress
+from odradek.network.client.long_waits import LongWaits
 from odradek.timer.clock import ManualClock
 from tests.support.polling import eventually
 from tests.support.sockets import produce
@@ -69,8 +69,8 @@ def test_the_listeners_are_named_once_only_the_bootstrap_address_has_responded(r
     ],
 )
 def test_a_call_is_reported_while_it_blocks(servers, monkeypatch, bootstrap, hanging, leader, expected):
-    monkeypatch.setattr(_long_waits, "FIRST_MS", 0)
-    monkeypatch.setattr(_long_waits, "_TICK_MS", 10)
+    monkeypatch.setattr(long_waits, "FIRST_MS", 0)
+    monkeypatch.setattr(long_waits, "_TICK_MS", 10)
     cluster, said = Cluster(servers), []
     cluster.hanging, cluster.leader = hanging, leader
     addresses = [f"127.0.0.1:{each}" for each in cluster.ports[:bootstrap]]

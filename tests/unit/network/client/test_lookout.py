@@ -10,8 +10,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from odradek.network.client._lookout import Lookout
 from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.lookout import Lookout
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually

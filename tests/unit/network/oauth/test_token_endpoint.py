@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from odradek.network.client._mechanisms import client_mechanism
+from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.oauth import login
 from odradek.network.oauth.access_token import AccessToken, NoTokenNow, TokenError
 from odradek.network.oauth.kept_token import KeptToken

@@ -14,6 +14,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from odradek.network.protocol.api import API
+from odradek.network.protocol.codec.primitives import encode_unsigned_varint
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.fields import Field
 from odradek.network.protocol.header import RequestHeader, decode_request_header, decode_response
@@ -21,7 +22,6 @@ from odradek.network.protocol.message import Message, Struct
 from odradek.network.protocol.messages.fetch import FetchRequest, FetchResponse
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from odradek.network.protocol.messages.produce import ProduceRequest
-from odradek.network.protocol.primitives import encode_unsigned_varint
 from tests import sized
 from tests.support.paths import GOLDEN
 

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from odradek.network.protocol.codec.primitives import as_buffer
 from odradek.network.protocol.header import (
     RequestHeader,
     decode_response,
@@ -16,7 +17,6 @@ from odradek.network.protocol.header import (
 from odradek.network.protocol.message import COPY_BELOW
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchResponse, PartitionData
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from odradek.network.protocol.primitives import as_buffer
 from tests.support.versions import versions_of
 
 

@@ -9,14 +9,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 from kio.schema.errors import ErrorCode as KioErrorCode
 
-from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
-from odradek.network.protocol.primitives import (
+from odradek.network.protocol.codec.primitives import (
     decode_numbers,
     decode_unsigned_varint,
     encode_numbers,
     encode_tags,
     encode_unsigned_varint,
 )
+from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.uuids import ONE_UUID, ZERO_UUID, from_text, new_uuid, to_text
 from odradek.timer.chance import SeededChance, SystemChance
 

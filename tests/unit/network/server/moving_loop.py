@@ -5,8 +5,8 @@ import selectors
 import socket
 import threading
 
-from odradek.network.server._baton import Replaced
-from odradek.network.server._event_loop import EventLoop
+from odradek.network.server.event_loop import EventLoop
+from odradek.network.server.reactor.baton import Replaced
 
 PLACES = ("reader", "soon", "timer", "selector", "first")
 TIMEOUT_S = 30

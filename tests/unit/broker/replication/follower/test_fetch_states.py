@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.fetching._sessions import PartitionKey
 from odradek.broker.replication.follower.fetch_session_client import FetchSessionClient
 from odradek.broker.replication.follower.fetch_state import PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import LOOK_AT_ALL_MS, FetchStates, Wanted
 from odradek.broker.replication.results import FetchPartitionData
+from odradek.broker.requests.fetch_session_cache import PartitionKey
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.fetch import FetchRequest, FetchResponse
 from odradek.network.protocol.uuids import ZERO_UUID

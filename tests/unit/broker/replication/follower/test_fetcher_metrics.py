@@ -4,15 +4,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.http.exposition import Exposition
-from odradek.broker.metrics import MetricsRegistry
+from odradek.broker.monitoring.http.exposition import Exposition
+from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.timer.clock import ManualClock
 from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker
-from tests.unit.broker.http.test_exposition import page, samples
+from tests.unit.broker.monitoring.http.test_exposition import page, samples
 
 LABELS = frozenset({("clientId", "fetcher"), ("topic", TP.topic), ("partition", str(TP.partition))})
 

@@ -4,14 +4,14 @@ import threading
 
 import pytest
 
-from odradek.broker.replication.follower._histories import set_history
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FollowerSide, ReplicaFetcher
+from odradek.broker.replication.follower.truncation.histories import set_history
 from odradek.broker.replication.results import EpochEndOffset
-from odradek.network.protocol._replica_tags import History
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import EpochEndOffset as Diverging
 from odradek.network.protocol.messages.fetch import PartitionData
+from odradek.network.protocol.replica_tags import History
 from tests.unit.broker.harness import TP
 from tests.unit.broker.replication.follower.test_rebuilds import Follower
 from tests.unit.log.harness import append, batch

@@ -4,20 +4,20 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker._tiering.follower_rebuilds import METERS, FollowerRebuilds
-from odradek.broker._tiering.jobs import JobPool
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.results import EpochEndOffset
-from odradek.log._remote.layout import SNAPSHOT_FILE
-from odradek.log._remote.manifest import Manifest
-from odradek.log._remote.manifest_format import save
-from odradek.log._remote.remote_logs import RemoteLogs
-from odradek.log._remote.upload import Upload
+from odradek.broker.tiering.follower_rebuilds import METERS, FollowerRebuilds
+from odradek.broker.tiering.jobs import JobPool
 from odradek.log.partition.leader_epoch import EpochEntry
-from odradek.log.producers.producer_entry import ProducerStateEntry
-from odradek.log.producers.producer_snapshot import encode_snapshot
+from odradek.log.producers.entry import ProducerStateEntry
+from odradek.log.producers.snapshot import encode_snapshot
+from odradek.log.remote.manifest import Manifest
+from odradek.log.remote.manifest_format import save
+from odradek.log.remote.remote_logs import RemoteLogs
+from odradek.log.remote.store.layout import SNAPSHOT_FILE
+from odradek.log.remote.upload import Upload
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import EpochEndOffset as Diverging
 from odradek.network.protocol.messages.fetch import PartitionData

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from odradek.broker.replication.follower.fetcher_manager import fetcher_index
-from odradek.broker.replication.follower.truncation_target import Truncation, truncation_target
+from odradek.broker.replication.follower.truncation.target import Truncation, truncation_target
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.log.topic_partition import TopicPartition
 

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.replication._leader.isr_changes import EFFECTS
 from odradek.broker.replication.isr.machine import (
     TABLE,
     IllegalIsrEventError,
@@ -24,6 +23,7 @@ from odradek.broker.replication.isr.state import (
     PendingExpandIsr,
     PendingShrinkIsr,
 )
+from odradek.broker.replication.leader.isr_changes import EFFECTS
 from odradek.broker.replication.partition import Partition
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode

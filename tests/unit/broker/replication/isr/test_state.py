@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.replication._leader import isr_changes as changes
 from odradek.broker.replication.isr.alter_partition import partition_data
 from odradek.broker.replication.isr.machine import IsrEvent
 from odradek.broker.replication.isr.state import (
@@ -17,9 +16,10 @@ from odradek.broker.replication.isr.state import (
     PendingExpandIsr,
     PendingShrinkIsr,
 )
+from odradek.broker.replication.leader import isr_changes as changes
 from odradek.broker.replication.partition import Partition
 from odradek.log.config import LogConfig
-from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState

@@ -11,15 +11,15 @@ from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.future_log import Progress
 from odradek.broker.replication.log_dirs.moves import LogDirMover
 from odradek.broker.replication.partition import Partition
-from odradek.log._remote.retention import delete_uploaded_segments
-from odradek.log.cleaner.cleaner_threads import CleanerConfig
+from odradek.log.cleaner.threads import CleanerConfig
 from odradek.log.config import LogConfig
+from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.errors import StorageError
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.management.manager import LogManager, LogManagerSettings
-from odradek.log.partition._damage import Damage, change_damage, report_damage
+from odradek.log.partition.damage import Damage, change_damage, report_damage
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.retention import delete_old_segments
+from odradek.log.remote.leader.retention import delete_uploaded_segments
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -29,7 +29,7 @@ from odradek.timer.scheduler import ManualScheduler
 from tests import sized
 from tests.support.appends import append_to_partition
 from tests.unit.log.harness import SMALL, batch, contents
-from tests.unit.log.test_tiered_log import TIERED, fill, in_transaction, producers, starts
+from tests.unit.log.partition.test_tiered_log import TIERED, fill, in_transaction, producers, starts
 
 TP = TopicPartition("t", 0)
 

@@ -1,0 +1,2 @@
+"""What does one component cost by itself: the log, the protocol, the timer, a coordinator, ZooKeeper or the registry?
+"""

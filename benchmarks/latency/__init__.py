@@ -1,0 +1,1 @@
+"""How long do applications wait on a healthy cluster?"""

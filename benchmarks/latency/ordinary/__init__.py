@@ -1,0 +1,1 @@
+"""Ordinary clients at a fixed rate: `python -m benchmarks.latency.ordinary --help`."""

@@ -1,0 +1,5 @@
+"""Runs the comparison of what applications wait for."""
+
+from benchmarks.latency.waits import main
+
+main()

@@ -1,1 +1,0 @@
-"""Ordinary clients at a fixed rate: `python -m benchmarks.ordinary --help`."""

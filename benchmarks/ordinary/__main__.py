@@ -1,8 +1,0 @@
-"""Runs the comparison of ordinary loads."""
-
-import signal
-
-from benchmarks.ordinary._command import main
-
-signal.signal(signal.SIGTERM, signal.default_int_handler)  # the brokers would otherwise outlive this process
-main()

@@ -1,0 +1,1 @@
+"""How fast are the Spark source, sink and decoders, beside Spark's own connector?"""

@@ -1,0 +1,118 @@
+"""The defaults that follow the cluster's machines: the replicas of a topic, its minimum ISR and its syncs."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from odradek.broker.cluster.metadata_cache import MetadataCache
+from odradek.broker.config.dynamic.view import ConfigEntry, Source
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.controller.elections.quorum import DEFAULT_REPLICAS, default_min_isr, settled_machines
+from odradek.controller.topics.admin import AdminZkClient
+from odradek.controller.zk.session import ZkError
+from odradek.controller.zk.znodes.payloads import ReplicaAssignment
+from odradek.timer.scheduler import Scheduler
+
+FACTOR, MIN_ISR = "default.replication.factor", "min.insync.replicas"
+FLUSH, _BROKER_FLUSH = "flush.messages", "log.flush.interval.messages"
+_LOOK_UP_MS = 5_000
+
+
+class DefaultReplication:
+    """Thread-safe. The methods may wait for ZooKeeper, and raise `ZkError`."""
+
+    def __init__(self, config: KafkaConfig, zk_admin: AdminZkClient, metadata_cache: MetadataCache) -> None:
+        self._config = config
+        self._zk_admin = zk_admin
+        self._metadata_cache = metadata_cache
+        self._known: dict[int, int] = {}  # lock-free: it is replaced as a whole, and a lost entry is read again
+
+    def machine_of(self, brokers: Collection[int]) -> Mapping[int, int]:
+        """Includes these brokers. Each is looked up once, since it is listed before it registers and never moves."""
+        known = self._known
+        if not known.keys() >= set(brokers):
+            listed = self._zk_admin.machine_by_broker()
+            known = self._known = {each: listed.get(each, each) for each in (*known, *listed, *brokers)}
+        return known
+
+    def start(self, scheduler: Scheduler) -> None:
+        """Looks up brokers as they join, so that this broker's configs can be described during a ZooKeeper outage."""
+
+        def look_up() -> None:
+            if not self._known.keys() >= (live := self._metadata_cache.snapshot.brokers.keys()):
+                with suppress(ZkError):
+                    self.machine_of({*live, *self._holders()})
+
+        if self._syncs or not self._config.originals.keys() >= {FACTOR, MIN_ISR}:
+            scheduler.schedule("look-up-machines", look_up, _LOOK_UP_MS, _LOOK_UP_MS)
+
+    def absent(self, live: Collection[int]) -> list[list[int]]:
+        """The brokers that hold replicas, for each machine that is down. Empty unless a default topic needs them."""
+        if self._config.is_set(FACTOR) or len(running := self._machines(live)) >= DEFAULT_REPLICAS:
+            return []
+        holders = self._holders()
+        machine_of, found = self.machine_of(holders), dict[int, list[int]]()
+        for broker in sorted(holders):
+            if machine_of[broker] not in running:
+                found.setdefault(machine_of[broker], []).append(broker)
+        return list(found.values())
+
+    def factor(self, live: Collection[int], absent: Sequence[object]) -> int:
+        if self._config.is_set(FACTOR):
+            return self._config.get_int(FACTOR)
+        return max(1, min(DEFAULT_REPLICAS, len(self._machines(live)) + len(absent)))
+
+    def of_broker(self, entry: ConfigEntry) -> ConfigEntry:
+        """`entry` with the value that a new topic gets."""
+        is_flush = entry.name == _BROKER_FLUSH and self._syncs
+        if entry.source is not Source.DEFAULT or not (is_flush or entry.name in (FACTOR, MIN_ISR)):
+            return entry
+        live = self._metadata_cache.snapshot.brokers
+        factor = self.factor(live, self.absent(live))
+        if entry.name == FACTOR:
+            return _with_default(entry, factor)
+        machines = min(factor, len(self._machines({*live, *self._holders()})))
+        if is_flush:
+            return _with_default(entry, 1) if machines == 1 else entry
+        return _with_default(entry, default_min_isr(machines))
+
+    def of_topic(self, topic: str, entry: ConfigEntry) -> ConfigEntry:
+        """`entry` with the value that is in effect."""
+        if entry.source is not Source.DEFAULT or entry.name not in (MIN_ISR, FLUSH):
+            return entry
+        partitions = self._metadata_cache.snapshot.topics.get(topic, {}).values()
+        if entry.name == FLUSH:
+            return _with_default(entry, 1) if self.are_synced(each.replicas for each in partitions) else entry
+        if all(len(each.replicas) < DEFAULT_REPLICAS for each in partitions):
+            return entry
+        # The metadata does not tell which replicas are being added.
+        return _with_default(entry, self.min_isr_of(self._zk_admin.assignments(topic)))
+
+    def min_isr_of(self, assignments: Iterable[ReplicaAssignment]) -> int:
+        """The highest default among a topic's partitions."""
+        if self._config.is_set(MIN_ISR):
+            return self._config.get_int(MIN_ISR)
+        wide = (each for each in assignments if len(each.replicas) >= DEFAULT_REPLICAS)
+        counts = (settled_machines(each.replicas, each.adding, self.machine_of(each.replicas)) for each in wide)
+        return default_min_isr(max(counts, default=0))
+
+    def are_synced(self, assignments: Iterable[Collection[int]]) -> bool:
+        """Whether by default each of these partitions waits for its disk, which is described as `flush.messages=1`."""
+        return self._syncs and all(len(each) == 1 or len(self._machines(each)) == 1 for each in assignments)
+
+    @property
+    def _syncs(self) -> bool:
+        return self._config.get_bool("odradek.default.sync.enable") and not self._config.is_set(_BROKER_FLUSH)
+
+    def _holders(self) -> set[int]:
+        topics = self._metadata_cache.snapshot.topics.values()
+        return set[int]().union(*{each.replicas for partitions in topics for each in partitions.values()})
+
+    def _machines(self, brokers: Collection[int]) -> set[int]:
+        return set(map(self.machine_of(brokers).__getitem__, brokers))
+
+
+def _with_default(entry: ConfigEntry, value: int) -> ConfigEntry:
+    return replace(entry, value=str(value), synonyms=[replace(each, value=str(value)) for each in entry.synonyms])

@@ -1,0 +1,333 @@
+"""Creating, growing and deleting topics: the checks, the znodes, and the wait for the metadata to show it.
+
+The controller reacts to the znodes. Any broker may create a topic on its own account (auto-creation); the API handlers
+run only on the active controller.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from odradek.broker.admin.default_replication import FLUSH, MIN_ISR, DefaultReplication
+from odradek.broker.admin.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics, HasError
+from odradek.broker.cluster.zookeeper_errors import client_error_of
+from odradek.broker.config.kafka4 import never
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.config.tiering import refuse_internal
+from odradek.broker.config.topic_config import validate_topic_overrides
+from odradek.controller.zk.session import ZkError
+from odradek.controller.zk.znodes.payloads import ReplicaAssignment
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.create_partitions import CreatePartitionsTopic, CreatePartitionsTopicResult
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfigs, CreatableTopicResult
+from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer.clock import Clock
+from odradek.timer.purgatory import DelayedOperation, Purgatory
+from odradek.timer.scheduler import Scheduler
+
+if TYPE_CHECKING:
+    from odradek.broker.cluster.metadata_cache import MetadataCache
+    from odradek.broker.config.kafka_config import KafkaConfig
+    from odradek.controller.topics.admin import AdminZkClient
+
+logger = logging.getLogger("broker.topics.topic_admin")
+
+_FIRST_BACKOFF_MS = 10
+_MAX_BACKOFF_MS = 250
+_WAITING_SHARE = 0.8
+"""The part of a request's timeout that may be spent waiting. A client's own timeout is often the same, and it should
+still receive the reason if an unresponsive broker blocks the deletion."""
+
+_Results = dict[str, CreatableTopicResult]
+
+
+_DEFAULT = -1
+
+Charge = Callable[[int], None]
+"""Told how many partitions are made or deleted, before they are. May raise THROTTLING_QUOTA_EXCEEDED."""
+
+
+class CreationRetries:
+    """Repeats, on the scheduler, the creation of topics whose names are still taken by topics that are being deleted.
+
+    A topic leaves the metadata when its deletion starts, but its name is free only when every replica has been deleted.
+    Each connection has at most one request waiting here.
+    """
+
+    def __init__(self, is_freed_soon: Callable[[str], bool], scheduler: Scheduler, clock: Clock) -> None:
+        self._is_freed_soon = is_freed_soon
+        self._scheduler = scheduler
+        self._clock = clock
+
+    def run(
+        self,
+        topics: Sequence[CreatableTopic],
+        create: Callable[[CreatableTopic], CreatableTopicResult],
+        timeout_ms: int,
+        on_done: Callable[[_Results, int], None],
+    ) -> None:
+        """Call `on_done` with the last result of each topic and the rest of the timeout."""
+        started_ms = self._clock.monotonic_ms()
+        results: _Results = {}
+
+        def attempt(pending: Sequence[CreatableTopic], backoff_ms: int) -> None:
+            results.update((topic.name, create(topic)) for topic in pending)
+            waited_ms = int(self._clock.monotonic_ms() - started_ms)
+            has_time = waited_ms + backoff_ms <= timeout_ms * _WAITING_SHARE
+            if has_time and (blocked := [topic for topic in pending if self._is_blocked(results[topic.name])]):
+                retry = partial(attempt, blocked, min(2 * backoff_ms, _MAX_BACKOFF_MS))
+                self._scheduler.schedule_once("topic creation", retry, backoff_ms)
+            else:
+                on_done(results, timeout_ms - waited_ms)
+
+        attempt(topics, _FIRST_BACKOFF_MS)
+
+    def _is_blocked(self, result: CreatableTopicResult) -> bool:
+        try:
+            return result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS and self._is_freed_soon(result.name)
+        except ZkError as error:
+            logger.info("cannot check whether topic %s is being deleted: %s", result.name, error)
+            return False
+
+
+def _failure(error: Exception, action: str) -> tuple[ErrorCode, str | None]:
+    """The code and the text for the response. An error that nobody has foreseen is logged."""
+    # The controller's term ends with its session, and clients can take REQUEST_TIMED_OUT here for success.
+    code, message = client_error_of(error, if_expired=ErrorCode.NOT_CONTROLLER)
+    if code is ErrorCode.UNKNOWN_SERVER_ERROR:
+        logger.error("%s failed", action, exc_info=error)
+    return code, message
+
+
+def free(count: int) -> None:
+    """No quota."""
+
+
+def validator(
+    config: KafkaConfig, has_kafka4: Callable[[], bool] = never, has_tiering: Callable[[], bool] = never
+) -> Callable[[Mapping[str, str]], None]:
+    """`validate_topic_overrides` in the form `AdminZkClient` wants: failures are INVALID_CONFIG."""
+
+    def validate(overrides: Mapping[str, str]) -> None:
+        try:
+            validate_topic_overrides(overrides, config, has_kafka4=has_kafka4(), has_tiering=has_tiering())
+        except ConfigError as error:
+            raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
+
+    return validate
+
+
+class TopicAdmin:
+    """Methods may wait for ZooKeeper; call them from a handler thread."""
+
+    def __init__(
+        self,
+        config: KafkaConfig,
+        zk_admin: AdminZkClient,
+        metadata_cache: MetadataCache,
+        purgatory: Purgatory[DelayedOperation],
+        *,
+        retries: CreationRetries | None = None,
+    ) -> None:
+        """With `retries`, `create` waits for the deletion of an earlier topic of the same name."""
+        self._retries = retries
+        self._config = config
+        self._zk_admin = zk_admin
+        self._metadata_cache = metadata_cache
+        self._purgatory = purgatory
+        self.defaults = DefaultReplication(config, zk_admin, metadata_cache)
+
+    @property
+    def purgatory(self) -> Purgatory[DelayedOperation]:
+        """Where those wait who asked for a topic."""
+        return self._purgatory
+
+    def check_waiting(self, topics: set[str]) -> None:
+        """Metadata of these topics changed."""
+        for topic in topics:
+            self._purgatory.check_and_complete(topic)
+
+    def shutdown(self) -> None:
+        self._purgatory.shutdown()
+
+    # ------------------------------------------------------------------ create
+
+    def create(
+        self,
+        topics: Sequence[CreatableTopic],
+        timeout_ms: int,
+        validate_only: bool,
+        respond: Callable[[dict[str, CreatableTopicResult]], None],
+        charge: Charge = free,
+    ) -> None:
+        """Create topics; `respond` is called when all of them have leaders, or at the timeout.
+
+        The `configs` of a result are the defaults that depend on the topic's replicas.
+        """
+        create_one = partial(self._create_one, validate_only=validate_only, charge=charge)
+
+        def await_leaders(results: _Results, left_ms: int) -> None:
+            good = {name: each.num_partitions for name, each in results.items() if each.error_code == ErrorCode.NONE}
+            self._respond_with_leaders(results, {} if validate_only else good, left_ms, partial(respond, results))
+
+        if self._retries is None:
+            await_leaders({topic.name: create_one(topic) for topic in topics}, timeout_ms)
+        else:
+            self._retries.run(topics, create_one, timeout_ms, await_leaders)
+
+    def _respond_with_leaders(
+        self, results: Mapping[str, HasError], counts: dict[str, int], timeout_ms: int, respond: Callable[[], None]
+    ) -> None:
+        """Respond when each topic of `counts` has leaders for that many partitions, or at the timeout."""
+        if counts and timeout_ms > 0:
+            operation = DelayedCreatePartitions(timeout_ms, results, counts, self._metadata_cache, respond)
+            self._purgatory.try_complete_else_watch(operation, list(counts))
+            return
+        for name in counts:
+            results[name].error_code = ErrorCode.REQUEST_TIMED_OUT
+        respond()
+
+    def _create_one(self, topic: CreatableTopic, validate_only: bool, charge: Charge) -> CreatableTopicResult:
+        name = topic.name
+        try:
+            topic_id, assignment = self.create_topic(
+                name,
+                topic.num_partitions,
+                topic.replication_factor,
+                {entry.name: entry.value for entry in topic.configs},
+                {entry.partition_index: entry.broker_ids for entry in topic.assignments},
+                validate_only=validate_only,
+                charge=charge,
+            )
+            defaults = {MIN_ISR: self.defaults.min_isr_of(ReplicaAssignment(tuple(it)) for it in assignment.values())}
+            defaults |= {FLUSH: 1} if self.defaults.are_synced(assignment.values()) else {}
+        except Exception as error:
+            code, message = _failure(error, f"creating topic {name}")
+            return CreatableTopicResult(name=name, error_code=code, error_message=message, configs=[])
+        return CreatableTopicResult(
+            name=name,
+            error_message=None,
+            topic_id=topic_id or ZERO_UUID,
+            num_partitions=len(assignment),
+            replication_factor=len(next(iter(assignment.values()))),
+            configs=[CreatableTopicConfigs(name=name, value=str(value)) for name, value in defaults.items()],
+        )
+
+    def create_topic(
+        self,
+        name: str,
+        num_partitions: int = _DEFAULT,
+        replication_factor: int = _DEFAULT,
+        configs: Mapping[str, str | None] | None = None,
+        assignments: Mapping[int, Sequence[int]] | None = None,
+        *,
+        validate_only: bool = False,
+        charge: Charge = free,
+    ) -> tuple[bytes | None, Mapping[int, Sequence[int]]]:
+        """Check everything, then write the topic. Returns its id (if written) and assignment. Raises `ApiError`."""
+        if self._metadata_cache.contains_topic(name):
+            raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
+        overrides = {key: value for key, value in (configs or {}).items() if value is not None}
+        if nulls := [key for key in configs or () if key not in overrides]:
+            raise ApiError(ErrorCode.INVALID_CONFIG, f"Null value not supported for topic configs: {','.join(nulls)}")
+        refuse_internal(name, overrides)
+        assignment: Mapping[int, Sequence[int]]
+        if assignments:
+            if num_partitions != _DEFAULT or replication_factor != _DEFAULT:
+                raise ApiError(
+                    ErrorCode.INVALID_REQUEST,
+                    "Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at "
+                    "the same time.",
+                )
+            assignment = assignments
+        else:
+            assignment = self._place(name, num_partitions, replication_factor)
+        if validate_only or charge is not free:
+            self._zk_admin.validate_new_topic(name, assignment, overrides)
+        if validate_only:
+            return None, assignment
+        charge(len(assignment))
+        topic_id = self._zk_admin.create_topic(name, assignment, overrides)
+        logger.info("created topic %s with %d partitions: %s", name, len(assignment), dict(assignment))
+        return topic_id, assignment
+
+    def is_to_stay(self, name: str) -> bool:
+        """Whether ZooKeeper confirms that the topic exists and is not marked for deletion."""
+        try:
+            return not self._zk_admin.is_deleted(name)
+        except ZkError:
+            return False
+
+    def _place(self, name: str, num_partitions: int, replication_factor: int) -> Mapping[int, Sequence[int]]:
+        brokers = {broker.id: broker.rack for broker in self._metadata_cache.snapshot.brokers.values()}
+        partitions = self._config.get_int("num.partitions") if num_partitions == _DEFAULT else num_partitions
+        absent = self.defaults.absent(brokers) if replication_factor == _DEFAULT else []
+        factor = self.defaults.factor(brokers, absent) if replication_factor == _DEFAULT else replication_factor
+        try:
+            return self._zk_admin.place(brokers, partitions, factor, absent=absent)
+        except ApiError:
+            # Where brokers are missing in what this one has been told, the topic may be too.
+            if self._zk_admin.topic_exists(name):
+                raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.") from None
+            raise
+
+    # ------------------------------------------------------------------ grow
+
+    def create_partitions(
+        self,
+        topics: Sequence[CreatePartitionsTopic],
+        timeout_ms: int,
+        validate_only: bool,
+        respond: Callable[[dict[str, CreatePartitionsTopicResult]], None],
+        charge: Charge = free,
+    ) -> None:
+        """Add partitions to topics; `respond` is called when they have leaders, or at the timeout."""
+        brokers = {broker.id: broker.rack for broker in self._metadata_cache.snapshot.brokers.values()}
+        results: dict[str, CreatePartitionsTopicResult] = {}
+        counts: dict[str, int] = {}
+        for topic in topics:
+            result = results[topic.name] = CreatePartitionsTopicResult(name=topic.name)
+            assignments = None
+            if topic.assignments is not None:
+                assignments = [entry.broker_ids for entry in topic.assignments]
+            try:
+                absent = self.defaults.absent(brokers)
+                add = partial(self._zk_admin.add_partitions, topic.name, topic.count, brokers, assignments)
+                if charge is not free and not validate_only:
+                    charge(len(add(validate_only=True, absent=absent)))
+                add(validate_only=validate_only, absent=absent)
+            except Exception as error:
+                result.error_code, result.error_message = _failure(error, f"adding partitions to {topic.name}")
+            else:
+                counts[topic.name] = topic.count
+        self._respond_with_leaders(results, {} if validate_only else counts, timeout_ms, partial(respond, results))
+
+    # ------------------------------------------------------------------ delete
+
+    def delete(
+        self,
+        topics: Sequence[str],
+        timeout_ms: int,
+        respond: Callable[[dict[str, ErrorCode]], None],
+        charge: Charge = free,
+    ) -> None:
+        """Mark topics for deletion; `respond` is called when they are gone from the metadata, or at the timeout."""
+        results = {name: self._delete_one(name, charge) for name in topics}
+        good = [name for name, error in results.items() if error is ErrorCode.NONE]
+        if good and timeout_ms > 0:
+            operation = DelayedDeleteTopics(timeout_ms, results, self._metadata_cache, lambda: respond(results))
+            self._purgatory.try_complete_else_watch(operation, good)
+            return
+        results.update(dict.fromkeys(good, ErrorCode.REQUEST_TIMED_OUT))
+        respond(results)
+
+    def _delete_one(self, name: str, charge: Charge) -> ErrorCode:
+        try:
+            charge(len(self._metadata_cache.snapshot.topics.get(name, ())))
+            self._zk_admin.delete_topic(name)
+        except Exception as error:
+            return _failure(error, f"deleting topic {name}")[0]
+        return ErrorCode.NONE

@@ -1,0 +1,102 @@
+"""Confirms with ZooKeeper, before records are deleted, that the configs which decided it are the current ones.
+
+Notifications cannot promise that: they arrive late, are removed after 15 minutes, and Kafka does not write one in the
+same transaction as its change.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Final
+
+from odradek.broker.assembly.bounded_reads import BoundedReads
+from odradek.broker.assembly.settings import log_config
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.session import ZkError
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import PayloadError, decode_config, decode_topic
+from odradek.log.config import LogConfig
+from odradek.log.topic_partition import TopicPartition
+from odradek.timer.clock import Clock
+from odradek.timer.executor import Executor
+from odradek.timer.news import News
+from odradek.timer.scheduler import Scheduler
+
+logger = logging.getLogger("broker.config.change_listener")
+
+_WAIT_MS: Final = 5_000
+_DECIDING_KEYS: Final = ("log.retention.", "log.cleanup.", "log.cleaner.")
+_NO_ANSWER: Final = "ZooKeeper does not respond"
+_CONFIRMED: Final = ""
+
+
+class DeletionCheck:
+    """Thread-safe. `reload` is set once the broker follows its configs, and applies those of an entity again."""
+
+    def __init__(
+        self, zk: ZkClient, config: KafkaConfig, executor: Executor, scheduler: Scheduler, clock: Clock
+    ) -> None:
+        self._zk = zk
+        self._config = config
+        self._reads = BoundedReads(executor, clock, _WAIT_MS)
+        self._scheduler = scheduler
+        self._news = News(clock)
+        self.reload: Callable[[str], None] = lambda entity_path: None
+        self._reloading: set[str] = set()  # lock-free: single operations, and a reload may be repeated
+
+    def is_current(self, tp: TopicPartition, topic_id: bytes | None, used: LogConfig) -> bool:
+        """Whether `used` was the topic's config at a moment after this call began. Waits a few seconds at most."""
+        objection = self._reads.result_of(partial(self._objection, tp.topic, topic_id, used))
+        if objection is None:
+            if self._news.is_new(_NO_ANSWER):
+                logger.warning("retention and compaction are paused: %s", _NO_ANSWER)
+        elif objection and self._news.is_new(tp.topic, objection):
+            logger.warning("retention and compaction of topic %s are paused: %s", tp.topic, objection)
+        return objection == _CONFIRMED
+
+    def shutdown(self) -> None:
+        self._reads.shutdown()
+
+    def _objection(self, topic: str, topic_id: bytes | None, used: LogConfig) -> str:
+        config = self._config
+        entities = [f"{paths.TOPIC_CONFIG}/{topic}", f"brokers/{paths.DEFAULT_ENTITY}", f"brokers/{config.broker_id}"]
+        try:
+            self._zk.sync()
+            znode, *found = self._zk.read_all([paths.topic(topic), *map(paths.config_entity, entities)])
+            if znode is None:
+                return "ZooKeeper has no such topic"
+            if topic_id is not None and decode_topic(topic, znode[0]).topic_id not in (None, topic_id):
+                return "the log belongs to another topic of that name"
+            overrides, default, own = (decode_config(each and each[0], strict=True) for each in found)
+            applied = _deciding(config.dynamic_default), _deciding(config.dynamic_broker)
+            current = LogConfig.from_mapping(overrides, log_config(config))
+        except (ZkError, PayloadError, ValueError) as error:
+            return f"its configs cannot be read: {error}"
+        if applied != (_deciding(default), _deciding(own)):
+            self._reload_soon(entities[1:])
+            return "this broker has not applied the dynamic broker configs in ZooKeeper"
+        if used not in (current, current.keeping_remote_records()):
+            self._reload_soon(entities[:1])
+            return "this broker has not applied its latest configs yet"
+        return _CONFIRMED
+
+    def _reload_soon(self, entities: list[str]) -> None:
+        """On another thread: applying a config can wait for the cleaner, which may be waiting for this check."""
+
+        def reload(entity_path: str) -> None:
+            try:
+                self.reload(entity_path)
+            finally:
+                self._reloading.discard(entity_path)
+
+        for entity_path in entities:
+            if entity_path not in self._reloading:
+                self._reloading.add(entity_path)
+                self._scheduler.schedule_once("reload configs", partial(reload, entity_path))
+
+
+def _deciding(overrides: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in overrides.items() if key.startswith(_DECIDING_KEYS)}

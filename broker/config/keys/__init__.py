@@ -1,0 +1,1 @@
+"""Every configuration key, with its type, default and rule."""

@@ -1,1 +1,0 @@
-"""The console's views of a schema registry, and producing with its schemas."""

@@ -1,0 +1,87 @@
+"""Reads of the whole cluster that do without the brokers that do not answer."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from odradek.client.offsets import EARLIEST as EARLIEST
+from odradek.client.offsets import LATEST as LATEST
+from odradek.client.offsets import find_offsets
+from odradek.client.routing import Failure
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_metadata import ClusterMetadata
+from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
+from odradek.network.client.connection_pool import UnsupportedVersion
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.message import Request
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+
+BROKER_TIMEOUT_MS = 1_500
+"""For one broker of many: a page is not held up by one that is away."""
+LISTING_TIMEOUT_MS = 30_000
+"""For all ACLs or all quotas, of which there may be thousands."""
+
+
+def ask_each(client: ClusterClient, brokers: Iterable[int], request: Request) -> tuple[dict[int, Any], dict[int, str]]:
+    """The answers by broker, and why the others have none. Raises `AuthenticationFailed`."""
+    answers: dict[int, Any] = {}
+    silent: dict[int, str] = {}
+    for broker_id in sorted(brokers):
+        try:
+            answer = client.call_broker(broker_id, request, BROKER_TIMEOUT_MS)
+        except AuthenticationFailed:
+            raise
+        except (ConnectionFailed, ApiError, UnsupportedVersion) as error:
+            silent[broker_id] = str(error)
+            continue
+        code = ErrorCode.of(getattr(answer, "error_code", ErrorCode.NONE))
+        if code in (ErrorCode.NONE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS):
+            answers[broker_id] = answer
+        else:
+            silent[broker_id] = code.name
+    return answers, silent
+
+
+def replica_sizes(answers: Mapping[int, Any]) -> Iterator[tuple[int, str, TopicPartition, int, int]]:
+    """(broker, directory, partition, bytes, lag) of every replica in answers to DescribeLogDirs."""
+    for broker_id, answer in answers.items():
+        for result in answer.results:
+            for topic in result.topics:
+                for each in topic.partitions:
+                    if not each.is_future_key:
+                        name = TopicPartition(topic.name, each.partition_index)
+                        yield broker_id, result.log_dir, name, each.partition_size, each.offset_lag
+
+
+def log_dirs(
+    client: ClusterClient, brokers: Iterable[int], *, include_tiers: bool = False, include_damage: bool = False
+) -> tuple[dict[int, Any], dict[int, str]]:
+    """All directories of the brokers. Needs `Describe` on the cluster."""
+    request = DescribeLogDirsRequest(topics=None, include_tiers=include_tiers, include_damage=include_damage)
+    return ask_each(client, brokers, request)
+
+
+def offsets(
+    client: ClusterClient,
+    metadata: ClusterMetadata,
+    partitions: Iterable[TopicPartition],
+    timestamp: int,
+    isolation: int = 0,
+) -> dict[TopicPartition, int]:
+    """Offsets for a timestamp, of the partitions whose leaders answer; -1 where no record is that late."""
+    return find_offsets(
+        client,
+        client.clock,
+        {each: timestamp for each in partitions if each.topic in metadata.topics},
+        isolation,
+        should_retry=_has_moved,
+        topics=metadata.topics,
+        timeout_ms=BROKER_TIMEOUT_MS,
+    ).found
+
+
+def _has_moved(failure: Failure, retries: int, elapsed_ms: int) -> bool:
+    """A page follows a leader that has changed, but does not wait for one that is offline."""
+    return isinstance(failure, ApiError) and failure.code is ErrorCode.NOT_LEADER_OR_FOLLOWER and retries < 2

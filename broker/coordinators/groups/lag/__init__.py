@@ -1,0 +1,1 @@
+"""Measures how far groups are behind, and shows it in `/metrics`."""

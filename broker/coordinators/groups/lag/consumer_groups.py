@@ -1,0 +1,160 @@
+"""Measures the lag of the groups that this broker coordinates: high watermark minus committed offset."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from odradek.broker.coordinators.groups.classic.group import ClassicGroup
+from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
+from odradek.broker.coordinators.groups.group import Group, GroupBase
+from odradek.broker.coordinators.groups.group_offsets import CommittedOffset
+from odradek.broker.coordinators.groups.offsets.topic_ids import OffsetTest
+from odradek.client.groups.bookkeeping import is_bookkeeping
+from odradek.log.topic_partition import TopicPartition
+
+SLICE = 500
+"""Groups or offsets between two pauses: less than a millisecond of work."""
+MAX_GROUP_ID = 1_000
+"""Characters. The id is repeated in every series, so a longer one is omitted."""
+
+HighWatermarks = Callable[[Iterable[TopicPartition]], Mapping[TopicPartition, int]]
+"""Leaves out the partitions that it cannot get an answer for."""
+
+
+class PartitionLag(NamedTuple):
+    partition: int
+    committed: int
+    lag: int | None
+
+
+@dataclass(slots=True)
+class TopicLag:
+    """One group on one topic. `lag` sums the partitions whose lag is known, and is None if there are none."""
+
+    group_id: str
+    topic: str
+    committed: int = 0
+    lag: int | None = None
+    partitions: list[PartitionLag] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class LagSample:
+    members: dict[str, int] = field(default_factory=dict)
+    topics: list[TopicLag] = field(default_factory=list)
+    unavailable: int = 0
+    """Committed offsets whose partition's high watermark is unknown."""
+    summed_only: int = 0
+    """Committed offsets that count in a `TopicLag` but are not among its partitions."""
+    omitted: int = 0
+    """Committed offsets that count nowhere."""
+    share: LagSample | None = None
+    """The same for the share groups, if this broker coordinates any."""
+
+
+_Commits = dict[TopicPartition, int]
+"""Not a list of pairs: an object for each offset would trigger full garbage collections, which stop every thread."""
+
+
+class LagMeasurement:
+    """Takes samples that hold at most `limit` groups, `limit` topic sums and `limit` partitions.
+
+    Groups with members come first, then the order is by name, so the same series stay from one sample to the next.
+    `pause` is called after each `SLICE` of work, with no lock held. Offsets of deleted topics, which `stale_test`
+    recognizes, are left out, and so are the markers and claims of Spark's writes.
+    """
+
+    def __init__(
+        self,
+        groups: Callable[[], Iterable[Group]],
+        high_watermarks: HighWatermarks,
+        pause: Callable[[], None],
+        limit: int,
+        *,
+        partitions: bool = True,
+        stale_test: Callable[[], OffsetTest] = lambda: lambda partition, value: False,
+    ) -> None:
+        self._stale_test = stale_test
+        self._groups = groups
+        self._high_watermarks = high_watermarks
+        self._pause = pause
+        self._limit = limit
+        self._partition_limit = limit if partitions else 0
+        self._work = 0
+
+    def take(self) -> LagSample:
+        """Blocks while leaders are asked. Offsets are read first, so a commit in between cannot hide any lag."""
+        sample = LagSample()
+        commits: dict[tuple[str, str], _Commits] = {}
+        wanted: set[TopicPartition] = set()
+        for members, group in self._ordered_groups():
+            is_too_long = len(group.group_id) > MAX_GROUP_ID
+            if len(sample.members) < self._limit and not is_too_long:
+                sample.members[group.group_id] = members
+            if len(commits) >= self._limit or is_too_long:
+                sample.omitted += len(group.offsets)
+                continue
+            for topic, of_topic in sorted(self._commits_of(group).items()):
+                if len(commits) < self._limit:
+                    commits[group.group_id, topic] = of_topic
+                    wanted.update(of_topic)
+                else:
+                    sample.omitted += len(of_topic)
+                self._tick()
+        ends = self._high_watermarks(wanted)
+        room = self._partition_limit
+        for (group_id, topic), of_topic in commits.items():
+            total = TopicLag(group_id, topic)
+            fits = len(of_topic) <= room
+            sample.unavailable += self._add_up(total, of_topic, ends, keep=fits)
+            sample.topics.append(total)
+            if fits:
+                room -= len(of_topic)
+            elif self._partition_limit:
+                sample.summed_only += len(of_topic)
+        return sample
+
+    def _ordered_groups(self) -> list[tuple[int, GroupBase]]:
+        by_id: dict[str, tuple[int, GroupBase]] = {}
+        for group in self._groups():
+            if isinstance(group, ClassicGroup | ConsumerGroup) and not group.is_dead:
+                by_id[group.group_id] = len(group.members), group
+            self._tick()
+        ordered = [by_id[group_id] for group_id in sorted(by_id)]
+        return [each for each in ordered if each[0]] + [each for each in ordered if not each[0]]
+
+    def _commits_of(self, group: GroupBase) -> dict[str, _Commits]:
+        with group.lock:
+            committed: dict[TopicPartition, CommittedOffset] = group.offsets.committed.copy()
+        by_topic: dict[str, _Commits] = {}
+        is_stale = self._stale_test()
+        self._tick()
+        for partition, commit in committed.items():
+            value = commit.value
+            if value.offset >= 0 and not is_bookkeeping(value.metadata) and not is_stale(partition, value):
+                by_topic.setdefault(partition.topic, {})[partition] = value.offset
+            self._tick()
+        return by_topic
+
+    def _add_up(self, total: TopicLag, commits: _Commits, ends: Mapping[TopicPartition, int], *, keep: bool) -> int:
+        """Returns the number of partitions without a high watermark."""
+        unavailable = 0
+        for partition, offset in commits.items():
+            end = ends.get(partition)
+            lag = None if end is None else max(0, end - offset)
+            total.committed += offset
+            if lag is None:
+                unavailable += 1
+            else:
+                total.lag = (total.lag or 0) + lag
+            if keep:
+                total.partitions.append(PartitionLag(partition.partition, offset, lag))
+            self._tick()
+        return unavailable
+
+    def _tick(self) -> None:
+        self._work += 1
+        if self._work % SLICE == 0:
+            self._pause()

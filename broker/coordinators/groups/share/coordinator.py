@@ -1,0 +1,216 @@
+"""The coordinator of share groups (KIP-932): heartbeats, leaving, and members that fail.
+
+A heartbeat enters the group, changes the subscription, makes a new target assignment where one is due, and gives the
+member its part of it. All its records are one batch, and the answer waits for it.
+"""
+
+from __future__ import annotations
+
+import logging
+from functools import partial
+
+from odradek.broker.coordinators.groups.assignment.assigner import Assigner
+from odradek.broker.coordinators.groups.assignment.epoch_group import Done
+from odradek.broker.coordinators.groups.assignment.metadata import TopicsView
+from odradek.broker.coordinators.groups.assignment.timers import MemberTimers
+from odradek.broker.coordinators.groups.consumer.requests import HeartbeatCallback, HeartbeatResult
+from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
+from odradek.broker.coordinators.groups.meters import GroupMeters
+from odradek.broker.coordinators.groups.records.writer import GroupWriter
+from odradek.broker.coordinators.groups.share import assigning, assignor
+from odradek.broker.coordinators.groups.share.admin import ShareGroupAdmin
+from odradek.broker.coordinators.groups.share.assigning import prepare_assignment
+from odradek.broker.coordinators.groups.share.changes import SetCurrent, SetMember, SetTarget, ShareUpdate
+from odradek.broker.coordinators.groups.share.directory import ShareDirectory
+from odradek.broker.coordinators.groups.share.group import ShareGroup, ShareGroupState, ShareMember
+from odradek.broker.coordinators.groups.share.requests import (
+    JOIN_EPOCH,
+    LEAVE_EPOCH,
+    ShareGroupDescription,
+    ShareHeartbeat,
+    check,
+)
+from odradek.broker.coordinators.groups.share.services import ShareServices
+from odradek.broker.coordinators.groups.share.state_jobs import StateJobs
+from odradek.broker.coordinators.groups.share.upkeep import Upkeep
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.clock import Clock
+from odradek.timer.metrics import Metrics
+from odradek.timer.purgatory import DelayedOperation, Purgatory
+from odradek.timer.scheduler import Scheduler
+
+logger = logging.getLogger("broker.groups.share.coordinator")
+
+_METRICS = ("kafka.server", "group-coordinator-metrics")
+
+
+class ShareGroupCoordinator:
+    """Thread-safe: all work on a group is done under its lock. Errors that need no write are raised as ApiError."""
+
+    def __init__(
+        self,
+        owned: GroupMetadataManager,
+        writer: GroupWriter,
+        topics: TopicsView,
+        purgatory: Purgatory[DelayedOperation],
+        scheduler: Scheduler,
+        clock: Clock,
+        meters: GroupMeters,
+        services: ShareServices,
+    ) -> None:
+        self._directory = ShareDirectory(owned, writer)
+        self._topics = topics
+        self._timers = MemberTimers(purgatory)
+        self._scheduler = scheduler
+        self._clock = clock
+        self._meters = meters
+        self._services = services
+        self._assigner: Assigner[ShareGroup] = Assigner(
+            scheduler,
+            clock.monotonic_ms,
+            lambda group_id: services.settings_of(group_id).pace,
+            lambda group: prepare_assignment(group, topics(), clock.wall_ms()),
+            ShareUpdate,
+            self._write,
+        )
+        jobs = StateJobs(self._directory, scheduler, services)
+        self._upkeep = Upkeep(jobs, topics, scheduler, services)
+        self.admin = ShareGroupAdmin(self._directory, jobs, self._upkeep, topics, services)
+
+    # --- life ---
+
+    def on_loaded(self, group: ShareGroup) -> None:
+        """All members get a full session, and what the last coordinator began is finished."""
+        with group.lock:
+            self._watch_all(group)
+            self._upkeep.request(group)
+
+    def on_unloaded(self, group: ShareGroup) -> None:
+        """The group is another coordinator's."""
+        with group.lock:
+            group.die()
+            for member_id in group.members:
+                self._timers.end(group, member_id)
+
+    def check_topics(self, groups: list[ShareGroup]) -> None:
+        """Delete the state that these groups have for deleted topics, in the background."""
+        for group in groups:
+            self._upkeep.request(group)
+
+    # --- looking ---
+
+    def register_gauges(self, metrics: Metrics) -> None:
+        """The number of share groups, in all and by state."""
+        metrics.gauge(*_METRICS, "group-count", lambda: len(self._directory.all()), protocol="share")
+        for state in ShareGroupState:
+            metrics.gauge(*_METRICS, "share-group-count", partial(self._count, state), state=state.value)
+
+    def remove_gauges(self, metrics: Metrics) -> None:
+        """Undo `register_gauges`."""
+        metrics.remove(*_METRICS, "group-count", protocol="share")
+        for state in ShareGroupState:
+            metrics.remove(*_METRICS, "share-group-count", state=state.value)
+
+    def _count(self, state: ShareGroupState) -> int:
+        return sum(group.state is state for group in self._directory.all())
+
+    def describe(self, group_id: str) -> ShareGroupDescription:
+        """Raises ApiError."""
+        group = self._directory.require(group_id)
+        with group.lock:
+            members = {member_id: (member, group.current(member_id)) for member_id, member in group.members.items()}
+            return ShareGroupDescription(group.state_name, group.epoch, group.target_epoch, assignor.NAME, members)
+
+    # --- heartbeats ---
+
+    def heartbeat(self, request: ShareHeartbeat, callback: HeartbeatCallback) -> None:
+        """`callback` runs when what changed is stored, under the group's lock, and must not block."""
+        check(request)
+        group = self._directory.require(request.group_id, create=request.epoch == JOIN_EPOCH)
+        with group.lock:
+            if group.is_dead:
+                raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            self._admit(group, request)
+            update, before = ShareUpdate(group), (group.epoch, group.seen_layout)
+            if request.epoch == LEAVE_EPOCH:
+                self._remove(update, request.member_id, "left")
+                result = HeartbeatResult(ErrorCode.NONE, request.member_id, LEAVE_EPOCH)
+            else:
+                result = self._advance(update, request)
+            self._write(update, lambda error: callback(HeartbeatResult(error) if error else result))
+            if before != (group.epoch, group.seen_layout):
+                self._upkeep.request(group)
+
+    def _admit(self, group: ShareGroup, request: ShareHeartbeat) -> None:
+        """The epoch before the current one is that of a member that missed an answer."""
+        member_id, max_size = request.member_id, self._services.max_size
+        if member_id in group.members:
+            current = group.current(member_id)
+            if request.epoch not in (JOIN_EPOCH, LEAVE_EPOCH, current.epoch, current.previous_epoch):
+                raise ApiError(
+                    ErrorCode.FENCED_MEMBER_EPOCH,
+                    f"the member sent epoch {request.epoch}, but its current epoch is {current.epoch}: it must rejoin",
+                )
+        elif request.epoch != LEAVE_EPOCH and len(group.members) >= max_size:
+            raise ApiError(
+                ErrorCode.GROUP_MAX_SIZE_REACHED, f"the group has reached its maximum size of {max_size} members"
+            )
+        elif request.epoch != JOIN_EPOCH:
+            raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"member {member_id} is not in group {group.group_id}")
+
+    def _advance(self, update: ShareUpdate, request: ShareHeartbeat) -> HeartbeatResult:
+        group, member_id, cluster = update.group, request.member_id, self._topics()
+        if member_id not in group.members:
+            logger.info("share group %s: member %s joined", group.group_id, member_id)
+        before = group.members.get(member_id, ShareMember())
+        after = request.updated(before)
+        if after != before:
+            update.make(SetMember(member_id, after))
+        is_changed = after.topics != before.topics
+        if assigning.refresh_epoch(update, cluster, is_subscription_changed=is_changed):
+            self._meters.share_rebalances.mark()
+        self._assigner.advance(update)
+        had = group.current(member_id)
+        has = assigning.reconcile(update, member_id)
+        self._restart_session(group, member_id)
+        is_told = request.topics is not None or request.epoch != had.epoch or has.assigned != had.assigned
+        interval_ms = self._services.settings_of(group.group_id).heartbeat_interval_ms
+        return HeartbeatResult(ErrorCode.NONE, member_id, has.epoch, interval_ms, has.assigned if is_told else None)
+
+    def _remove(self, update: ShareUpdate, member_id: str, reason: str) -> None:
+        group, cluster = update.group, self._topics()
+        logger.info("share group %s: member %s %s", group.group_id, member_id, reason)
+        update.make(SetCurrent(member_id, None))
+        update.make(SetTarget(member_id, None))
+        update.make(SetMember(member_id, None))
+        self._timers.end(group, member_id)
+        assigning.refresh_epoch(update, cluster, is_subscription_changed=True)
+        self._meters.share_rebalances.mark()
+        if not group.members:
+            assigning.assign(update, cluster, self._clock.wall_ms())
+
+    def _write(self, update: ShareUpdate, done: Done) -> None:
+        def written(error: ErrorCode) -> None:
+            if error:
+                self._watch_all(update.group)  # a member that was to go may be back
+            done(error)
+
+        self._directory.write(update, written)
+
+    # --- sessions ---
+
+    def _restart_session(self, group: ShareGroup, member_id: str) -> None:
+        timeout_ms = self._services.settings_of(group.group_id).session_timeout_ms
+        self._timers.start_session(group, member_id, timeout_ms, self._on_session_over)
+
+    def _on_session_over(self, group: ShareGroup, member_id: str) -> None:
+        if member_id in group.members:
+            update = ShareUpdate(group)
+            self._remove(update, member_id, "missed its heartbeats")
+            self._write(update, lambda _: None)
+            self._upkeep.request(group)
+
+    def _watch_all(self, group: ShareGroup) -> None:
+        for member_id in group.members:
+            if member_id not in group.sessions and not group.is_dead:
+                self._restart_session(group, member_id)

@@ -1,0 +1,84 @@
+"""`__share_group_state` as the share coordinator uses it.
+
+Unlike `CoordinatorLog`, it separates the append from the wait for the replicas: the coordinator appends under a lock,
+to keep memory in log order, and answers without one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Protocol
+
+from odradek.broker.coordinators.coordinator_log import ALL_REPLICAS, Batch
+from odradek.broker.coordinators.internal_topic import read_batches
+from odradek.broker.internal_topic_names import SHARE_TOPIC
+from odradek.broker.replication.leader import partition_reads
+from odradek.broker.replication.results import PartitionAppendResult
+from odradek.log.partition.leader_appends import Run
+from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ApiError, ErrorCode
+
+if TYPE_CHECKING:
+    from odradek.broker.replication.replica_manager import ReplicaManager
+    from odradek.log.partition.partition_log import PartitionLog
+
+
+class StateLog(Protocol):
+    """One partition of the topic."""
+
+    def append(self, batch: bytes | bytearray) -> int:
+        """Append to the leader's log and return the batch's first offset. Raises ApiError."""
+
+    def await_replication(self, offset: int, timeout_ms: int, on_done: Callable[[ErrorCode], None]) -> None:
+        """Call back, possibly at once, when the high watermark has passed the offset or the wait has failed."""
+
+    def read(self, buffer_bytes: int) -> Iterable[Batch]:
+        """All batches up to the log end offset. Raises ApiError unless this broker is the leader."""
+
+    def end_offset(self) -> int | None:
+        """The log end offset; None unless this broker is the leader."""
+
+    def delete_before(self, offset: int) -> None:
+        """Advance the log start offset. Raises ApiError."""
+
+
+class ReplicatedStateLog:
+    """A `StateLog` in the replica manager. Thread-safe."""
+
+    def __init__(self, replica_manager: ReplicaManager, partition: int) -> None:
+        self._partitions = replica_manager.partitions
+        self._appender = replica_manager.appender
+        self._tp = TopicPartition(SHARE_TOPIC, partition)
+
+    def append(self, batch: bytes | bytearray) -> int:
+        run = Run(AppendOrigin.COORDINATOR, lambda _: True)
+        self._appender.append_records(self._tp, run, ((self, batch),))
+        if run.has_failed(self):
+            raise ApiError(self._appender.result_of(run, self).error)
+        return run.offsets[self]
+
+    def await_replication(self, offset: int, timeout_ms: int, on_done: Callable[[ErrorCode], None]) -> None:
+        tp, log = self._tp, self._leader_log()
+        if log is not None and log.high_watermark > offset:
+            on_done(ErrorCode.NONE)
+            return
+        pending = {tp: PartitionAppendResult(ErrorCode.NONE, offset, offset)}
+        self._appender.acknowledge(timeout_ms, ALL_REPLICAS, pending, lambda results: on_done(results[tp].error))
+
+    def read(self, buffer_bytes: int) -> Iterable[Batch]:
+        log = self._leader_log()
+        if log is None:
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        return read_batches(log, buffer_bytes)
+
+    def end_offset(self) -> int | None:
+        log = self._leader_log()
+        return None if log is None else log.log_end_offset
+
+    def delete_before(self, offset: int) -> None:
+        partition_reads.delete_records(self._partitions.get_or_raise(self._tp), offset)
+
+    def _leader_log(self) -> PartitionLog | None:
+        partition = self._partitions.get(self._tp)
+        return None if partition is None else partition.leader_log()

@@ -1,0 +1,61 @@
+"""Keeps the names of topics and groups from other machines that lack the password of the HTTP port."""
+
+from __future__ import annotations
+
+import base64
+from http import HTTPStatus
+from pathlib import Path
+
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.monitoring.http.messages import Handler, HttpRequest, HttpResponse, json_response, text_response
+from odradek.network.dns_rebinding import is_loopback
+from odradek.network.sasl.mechanism import same_secret
+
+KEY = "odradek.http.password.file"
+
+
+class Login:
+    """HTTP Basic with any user name. Requests from loopback need none, and without a file no request does."""
+
+    def __init__(self, file: str | None) -> None:
+        """Raises `ConfigError`."""
+        try:
+            self._password = None if file is None else Path(file).read_bytes().strip()
+        except OSError as error:
+            raise ConfigError(f"{KEY}: cannot read {file}: {error.strerror}") from None
+        if self._password == b"":
+            raise ConfigError(f"{KEY}: {file} is empty")
+
+    def required(self, handler: Handler) -> Handler:
+        """Refuses a request without a login."""
+
+        async def handle(request: HttpRequest) -> HttpResponse:
+            if self._admits(request):
+                return await handler(request)
+            challenge = {"www-authenticate": 'Basic realm="odradek"'}
+            return text_response(HTTPStatus.UNAUTHORIZED, f"log in with the password in {KEY}", **challenge)
+
+        return handle
+
+    def for_details(self, handler: Handler) -> Handler:
+        """Gives a request without a login only the status, because a reason may name a partition."""
+
+        async def handle(request: HttpRequest) -> HttpResponse:
+            response = await handler(request)
+            if self._admits(request):
+                return response
+            verdict = request.path.rpartition("/")[2]
+            is_well = response.status is HTTPStatus.OK
+            return json_response(response.status, {"status": verdict if is_well else f"not {verdict}"})
+
+        return handle
+
+    def _admits(self, request: HttpRequest) -> bool:
+        if self._password is None or is_loopback(request.peer):
+            return True
+        scheme, _, encoded = request.headers.get("authorization", "").partition(" ")
+        try:
+            given = base64.b64decode(encoded).partition(b":")[2]
+        except ValueError:
+            return False
+        return scheme.lower() == "basic" and same_secret(given, self._password)

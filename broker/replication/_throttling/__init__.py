@@ -1,1 +1,0 @@
-"""The replication throttles (KIP-73), and the traffic that they count."""

@@ -1,0 +1,1 @@
+"""What a follower does where its log differs from its leader's."""

@@ -1,0 +1,46 @@
+"""What this broker tells the controller, so that a change of many partitions can begin with the busy ones."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from heapq import nsmallest
+from typing import Final
+
+from odradek.broker.replication.partitions import Partitions
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.replica_tags import Activity, WrittenTopic
+
+_MOST: Final = 2_000
+"""A broker names at most so many partitions."""
+
+
+@dataclass(slots=True)
+class Membership:
+    """How far this broker has joined the cluster."""
+
+    roles_epoch: int = -1
+    """The broker epoch of the last LeaderAndIsr request that it has applied."""
+    is_leaving: bool = False
+    """Its controlled shutdown has begun, so it begins to fetch only partitions whose ISR it is in."""
+
+
+def activity_of(
+    membership: Membership,
+    partitions: Partitions,
+    written_ns: dict[TopicPartition, int],
+    answered_ns: Mapping[int, int],
+    now_ns: int,
+) -> Activity:
+    """`answered_ns` has each leader's last response. Nothing has come from a dead one since, however busy it was."""
+    ages_ms = [
+        (max(0, answered_ns.get(partition.leader_id, now_ns) - time_ns) // 1_000_000, tp)
+        for tp, time_ns in written_ns.copy().items()
+        if (partition := partitions.get(tp)) is not None and partition.leader_id is not None
+    ]
+    topics: dict[str, WrittenTopic] = {}
+    for age_ms, (name, number) in nsmallest(_MOST, ages_ms):
+        topic = topics.get(name) or topics.setdefault(name, WrittenTopic(topic=name))
+        topic.partitions.append(number)
+        topic.ages_ms.append(age_ms)
+    return Activity(roles_epoch=membership.roles_epoch, topics=list(topics.values()))

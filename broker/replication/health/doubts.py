@@ -1,0 +1,178 @@
+"""Which logs a starting broker can vouch for: those that are as the clean stop of its last registration left them."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+
+from odradek.broker.cluster.metadata_cache import MetadataSnapshot
+from odradek.broker.replication.health.last_run import Resumed
+from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
+from odradek.broker.replication.partitions import Partitions
+from odradek.broker.replication.replica.events import Started
+from odradek.broker.replication.replica.history import stored_history
+from odradek.broker.replication.replica.state import lasting_doubt
+from odradek.log.cleaner.compacted import compacted_below
+from odradek.log.errors import StorageError
+from odradek.log.integrity.inspection import gaps_between
+from odradek.log.management.manager import LogManager
+from odradek.log.partition.damage import change_gaps
+from odradek.log.partition.missing import Cause, Missing, overlaps
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.start.events import Inherited
+from odradek.log.recovery.last_run import (
+    StoppedLog,
+    are_all_of_run,
+    read_clean_stop,
+    read_losses,
+    write_clean_stop,
+    write_losses,
+    write_run,
+)
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.replica_tags import Doubt, History
+from odradek.timer.plurals import counted
+from odradek.timer.traced_lock import TracedLock
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+_NAMED = 10
+
+
+class Doubts:
+    """Holds what a start has found until the partitions have slots, and stores what the next start must know."""
+
+    def __init__(self, logs: LogManager, partitions: Partitions) -> None:
+        self._logs = logs
+        self._partitions = partitions
+        self._pending: dict[TopicPartition, Doubt] = {}
+        self._histories: dict[TopicPartition, History] = {}
+        self._storing = {path: TracedLock() for path in logs.log_dirs}
+        self._stored_losses: dict[str, set[TopicPartition]] = {}
+        self._broker_epoch = -1
+        self._stored_epochs: dict[str, int] = {}
+
+    def load(self, high_watermarks: HighWatermarkCheckpoints, resumed: Resumed, snapshot: MetadataSnapshot) -> None:
+        """Before the first LeaderAndIsr. `snapshot` has the partitions that existed when this broker registered."""
+        logs = self._logs
+        self._histories = {log.topic_partition: History.NEWER for log in resumed.newer}
+        stopped = {path: read_clean_stop(path, resumed.last_zxid) for path in logs.live_log_dirs}
+        self._stored_losses = {path: read_losses(path) for path in logs.live_log_dirs}
+        self.note_registration(resumed.broker_epoch)
+        has_same_disks = are_all_of_run(logs.live_log_dirs, resumed.last_epoch)
+        had_logs = high_watermarks.found().union(*self._stored_losses.values())
+        for topic, partitions in snapshot.topics.items():
+            for number, metadata in partitions.items():
+                tp = TopicPartition(topic, number)
+                # The last run may have ended before it created the log of a new partition.
+                may_be_new = has_same_disks and len(metadata.replicas) == 1 and tp not in had_logs
+                if logs.broker_id in metadata.replicas and not may_be_new:
+                    self._pending[tp] = Doubt.LOST
+        for log in logs.all_logs():
+            if log.is_future:
+                continue
+            tp = log.topic_partition
+            was = stopped.get(log.parent_dir, {}).get(tp)
+            doubt = _doubt_of(log, was, high_watermarks.initial(log, tp))
+            log.is_shortened = False  # the doubt stands for it from now on
+            if any(tp in lost for lost in self._stored_losses.values()):
+                doubt = Doubt.LOST
+            self._pending[tp] = doubt
+            with suppress(StorageError):  # reported: its directory goes offline
+                if history := stored_history(log):
+                    self._histories[tp] = history
+                if resumed.last_zxid is None and not log.config.remote_storage_enable:  # its manifest has the start
+                    _inherit_start(log)
+            if doubt and _is_replicated(snapshot, tp):
+                self._note_gaps(log, has_shrunk=was is not None and was.is_larger_than(log))
+            log.notes.as_loaded = None
+        for path in logs.live_log_dirs:
+            self.store_losses(path)
+        _log_doubts({tp: doubt for tp, doubt in self._pending.items() if _is_replicated(snapshot, tp)})
+
+    def _note_gaps(self, log: PartitionLog, *, has_shrunk: bool) -> None:
+        """Those for which no compaction is recorded; all of them if bytes have gone since a clean stop."""
+        with suppress(StorageError):  # reported: its directory goes offline
+            if gaps := log.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset)):
+                start = 0 if has_shrunk else compacted_below(log, self._logs.first_dirty_offset(log), reads=False)
+                cause, damage = Cause.SHRUNK if has_shrunk else Cause.UNEXPLAINED, log.missing.of(Cause.DAMAGE)
+                found = [Missing(cause, gap) for gap in gaps if gap.start >= start and not overlaps(gap, damage)]
+                change_gaps(log, lambda known: (*known, *found))
+
+    def note_registration(self, broker_epoch: int) -> None:
+        """The broker registers again when its session has expired."""
+        self._broker_epoch = max(self._broker_epoch, broker_epoch)
+
+    def take(self, tp: TopicPartition) -> Started:
+        """Under the state change lock, when the partition gets its slot or is deleted."""
+        return Started(self._pending.pop(tp, Doubt.NONE), self._histories.pop(tp, History.OWN))
+
+    def is_stored_loss_over(self, tp: TopicPartition) -> bool:
+        return any(tp in lost for lost in self._stored_losses.values()) and self._doubt_now(tp) is not Doubt.LOST
+
+    def store_losses(self, path: str) -> None:
+        """Every log directory keeps all known losses: after a crash, a new log would look merely unsure.
+
+        The record of the run follows them, since it makes the next start rely on them.
+        """
+        with self._storing[path]:
+            with self._partitions.state_change_lock:
+                online = self._partitions.online()
+                known = self._pending | {each.topic_partition: lasting_doubt(each.replica.state) for each in online}
+            lost = {tp for tp, doubt in known.items() if doubt is Doubt.LOST}
+            if path not in self._stored_losses or path not in self._logs.live_log_dirs:
+                return
+            try:
+                if self._stored_losses[path] != lost:
+                    write_losses(path, lost)
+                    self._stored_losses[path] = lost
+            except OSError as error:
+                self._logs.report_failure(path, f"recording which logs have lost records: {error}")
+                return
+            if self._stored_epochs.get(path) != (epoch := self._broker_epoch):
+                with suppress(OSError):  # without the record, the next start takes every absent log for lost
+                    write_run(path, epoch, len(self._logs.log_dirs))
+                    self._stored_epochs[path] = epoch
+
+    def store(self, broker_epoch: int, directory: str, closed: Iterable[PartitionLog]) -> None:
+        """At the clean stop of a log directory. Raises `OSError`."""
+        doubts = {log: self._doubt_now(log.topic_partition) for log in closed if not log.is_future}
+        write_clean_stop(directory, broker_epoch, doubts)
+
+    def _doubt_now(self, tp: TopicPartition) -> Doubt:
+        partition = self._partitions.get(tp)
+        return self._pending.get(tp, Doubt.UNSURE) if partition is None else lasting_doubt(partition.replica.state)
+
+
+def _inherit_start(log: PartitionLog) -> None:
+    epochs, segments = log.leader_epoch_cache, log.local.segments
+    first, cut = segments.first_base_offset or 0, epochs.loaded_start
+    second = segments.higher(first)
+    first_segment = range(first, log.log_end_offset if second is None else second.base_offset)
+    is_inside_epoch = cut is not None and epochs.epoch_at(cut - 1) == epochs.epoch_at(cut)
+    log.change_start(Inherited(first_segment, cut, is_inside_epoch))
+
+
+def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int) -> Doubt:
+    if log.is_shortened or log.log_end_offset < high_watermark:
+        return Doubt.LOST
+    if stopped is None:
+        return Doubt.UNSURE
+    if stopped.describes(log):
+        return Doubt(stopped.doubt)
+    return Doubt.LOST if log.log_end_offset < stopped.end_offset or stopped.is_larger_than(log) else Doubt.UNSURE
+
+
+def _is_replicated(snapshot: MetadataSnapshot, tp: TopicPartition) -> bool:
+    metadata = snapshot.partition(*tp)
+    return metadata is not None and len(metadata.replicas) > 1
+
+
+def _log_doubts(doubts: Mapping[TopicPartition, Doubt]) -> None:
+    until = "each leads only after it has caught up, or has been compared with the other replicas"
+    if lost := sorted(tp for tp, doubt in doubts.items() if doubt is Doubt.LOST):
+        names = ", ".join(map(str, lost[:_NAMED])) + (", ..." if len(lost) > _NAMED else "")
+        logger.warning("%s missing or incomplete (%s); %s", counted(len(lost), "log"), names, until)
+    if unsure := sum(doubt is Doubt.UNSURE for doubt in doubts.values()):
+        logger.info("%s not known to be as at a clean stop; %s", counted(unsure, "log"), until)

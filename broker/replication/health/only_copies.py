@@ -1,0 +1,67 @@
+"""Keeps an empty log from replacing a partition's only copy, as after a start on a disk that is not mounted.
+
+The replica creates no log and takes no role, under any controller. One that reads its report also leaves the partition
+without a leader. That ends with a start that finds the log, an unclean election, `give_up`, or the topic's deletion.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Sequence
+
+from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
+from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.replica.state import OnlyCopy
+from odradek.log.config import LogConfig
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
+from odradek.network.protocol.replica_tags import Doubt, Guidance, carried
+from odradek.timer.plurals import counted
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+_NAMED = 10
+
+
+def is_missing(partition: Partition, state: LeaderAndIsrPartitionState) -> bool:
+    """Whether the replica must do without a log. Call it once the replica has been told `state`."""
+    replica, logs, me = partition.replica, partition.environment.log_manager, partition.environment.broker_id
+    if replica.state.doubt is not Doubt.LOST or replica.only_copy is OnlyCopy.GIVEN_UP:
+        return False
+    if logs.get_log(partition.topic_partition) is not None:
+        return False
+    if logs.offline_log_dirs and replica.only_copy is OnlyCopy.UNAFFECTED:
+        return False  # no log is created then either, and the controller hears of a storage error
+    guidance = carried(state, Guidance) or Guidance()
+    is_alone = {*state.isr, *set(state.replicas).difference(state.adding_replicas)} == {me}
+    return is_alone and not (guidance.has_eligible or guidance.is_chosen or _may_start_empty(partition))
+
+
+def _may_start_empty(partition: Partition) -> bool:
+    """The transaction log's own `unclean.leader.election.enable` is set at its creation, and not by the operator."""
+    logs, topic = partition.environment.log_manager, partition.topic_partition.topic
+    overrides = {} if topic == TRANSACTION_TOPIC else logs.topic_overrides(topic)
+    return LogConfig.from_mapping(overrides, logs.default_config).unclean_leader_election_enable
+
+
+def announce(missing: Sequence[TopicPartition]) -> None:
+    if missing:
+        logger.error(
+            "the only copy of %s is not in log.dirs: %s. They stay offline. Mount the disk or correct log.dirs, and "
+            "restart this broker. If the records are lost for good, `odradek log give-up --missing` starts all such "
+            "partitions empty",
+            counted(len(missing), "partition"),
+            ", ".join(map(str, missing[:_NAMED])) + (", ..." if len(missing) > _NAMED else ""),
+        )
+
+
+def without_logs(partitions: Iterable[Partition]) -> list[Partition]:
+    """Those whose only copy is missing, until they have an empty log."""
+    return [each for each in partitions if each.replica.only_copy is not OnlyCopy.UNAFFECTED]
+
+
+def give_up(partitions: Iterable[Partition]) -> None:
+    """Under the state change lock. The next LeaderAndIsr request creates their logs."""
+    for each in without_logs(partitions):
+        logger.warning("%s: its records are given up, and it starts with an empty log", each.topic_partition)
+        each.replica.only_copy = OnlyCopy.GIVEN_UP

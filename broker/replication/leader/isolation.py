@@ -1,0 +1,324 @@
+"""Whether this broker may have been replaced as a leader without hearing of it.
+
+Two things are a sign that it has not: an in-sync follower on another machine fetches, or ZooKeeper's quorum confirms
+the session. ZooKeeper is asked only while those followers are silent. Once a session has expired, one follower proves
+nothing, since it may not have heard of the election yet. But a successor would stop fetching. So until the controller
+has sent new roles, the only sign is that all other replicas of all its partitions are in sync and fetch, and no write
+is acknowledged before the ISR has it.
+
+A review collects the signs, and `deadlines.py` makes deadlines of them. A thawed process reads its queued requests
+before any timer runs, so each request compares those with the clock. Only a review finds the broker isolated, since
+that must not come early. `broker/requests/gates/isolation.py` has what happens to other requests than writes.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
+from functools import partial
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from odradek.broker.cluster.metadata_cache import MetadataCache
+from odradek.broker.replication.leader.deadlines import (
+    FOREVER_NS,
+    LEASE_MS,
+    TICK_MS,
+    Deadlines,
+    Signs,
+    deadlines_of,
+    slow_limit_ms,
+    updated,
+)
+from odradek.broker.replication.leader.follower_signs import NEVER_NS, FollowerSigns, counts_from
+from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.partitions import Partitions
+from odradek.network.server.requests.request import Request
+from odradek.timer.call_task import CallTask
+from odradek.timer.clock import Clock
+from odradek.timer.timer import Timer
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+SILENCE_MS: Final = 500
+"""After so long without a follower's sign ZooKeeper is asked, and then at this interval."""
+OFFSET_WAIT_MS: Final = 1_000
+"""A request for offsets waits at most this long for a sign."""
+MAX_HELD_BYTES: Final = 64 << 20
+"""A request that does not fit closes its connection."""
+PROBLEM: Final = "isolated: no in-sync follower fetches, and ZooKeeper does not confirm the session"
+assert TICK_MS + SILENCE_MS < LEASE_MS, "a probe must be sent while its response can still extend the lease"
+
+_MS: Final = 1_000_000
+_NOBODY: Final = -1
+_Deadline = Callable[[Deadlines], int]
+_WRITES: Final[_Deadline] = attrgetter("writes_ns")
+_OFFSETS: Final[_Deadline] = attrgetter("offsets_ns")
+
+
+class _Held(NamedTuple):
+    request: Request
+    deadline_ns: int
+    is_write: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    partitions: Partitions
+    metadata: MetadataCache
+    machine: Collection[int]
+    """The ids of the brokers on this machine, with this broker's."""
+    probe: Callable[[Callable[[], None]], None]
+    """Asks ZooKeeper without waiting. The argument is called if the quorum confirms the session."""
+    session_ms: Callable[[], int]
+    """The session timeout that ZooKeeper has granted."""
+    heard_ns: Callable[[], int]
+    """When ZooKeeper last responded."""
+    end_waits: Callable[[], None]
+    """It is called on the timer's thread, again and again while the broker misses a sign."""
+    timer: Timer
+    clock: Clock
+
+
+class Isolation:
+    """It is thread-safe, and keeps still until it has been opened and the broker has a replicated partition."""
+
+    _around: Surroundings
+
+    def __init__(self) -> None:
+        self.until_ns = FOREVER_NS
+        """Before this time of the monotonic clock, no write needs `doubts` or `awaits_isr`."""
+        self.is_isolated = False
+        self._deadlines: Deadlines | None = None
+        """None while no partition that it leads needs a sign. Lock-free, like the two above: each is replaced whole."""
+        self._signs: Signs | None = None
+        self._lock = threading.Lock()
+        self._machine: frozenset[int] = frozenset()
+        self._is_open = self._is_watching = False
+        self._fetches = FollowerSigns()
+        self._silent: set[int] = set()
+        """The followers whose fetches the last review has missed."""
+        self._probed_ns = self._confirmed_ns = NEVER_NS
+        self._expired_epoch: int | None = None
+        """The broker epoch of an expired session, until the controller has given roles to a later one."""
+        self._held: list[_Held] = []
+        self._held_bytes = 0
+
+    def open(self, around: Surroundings) -> None:
+        self._around, self._machine, self._is_open = around, frozenset(around.machine), True
+
+    def close(self) -> None:
+        """Call it when the listeners have closed, which silences the followers."""
+        self._is_open = self._is_watching = False
+
+    # -- what happens ------------------------------------------------------------------------------------------------
+
+    def expect_roles(self, assignments: Iterable[Collection[int]]) -> None:
+        """A LeaderAndIsr request for partitions with these replicas is about to be applied."""
+        if self._is_watching or not self._is_open or all(map(self._machine.issuperset, assignments)):
+            return
+        with self._lock:
+            if self._is_watching:
+                return
+            self._is_watching, self.until_ns = True, NEVER_NS
+        self._tick_later()
+
+    def note_roles(self, broker_epoch: int) -> None:
+        """That request has been applied. The first one of each registration names all the broker's partitions."""
+        with self._lock:
+            if broker_epoch != self._expired_epoch:
+                self._expired_epoch = None
+                if not self._is_watching:
+                    self.until_ns = FOREVER_NS
+        self.review()
+
+    def note_expiry(self, broker_epoch: int) -> None:
+        """The session has ended. Call it before the next one begins."""
+        with self._lock:
+            self._expired_epoch, self.until_ns = broker_epoch, NEVER_NS
+        self.review()
+
+    def note_fetch(self, fetch: Request, replica_id: int, max_wait_ms: int) -> None:
+        if self._is_watching:
+            self._fetches.note(fetch, replica_id, max_wait_ms)
+            if replica_id in self._silent:  # lock-free: the set is replaced as a whole
+                self.review()
+                if replica_id in self._silent:  # this fetch proves nothing, but the next one will
+                    self._around.timer.add(CallTask(1, self._end_waits))
+
+    def _note_confirmation(self, sent_ns: int) -> None:
+        limit_ns = slow_limit_ms(self._around.session_ms()) * _MS
+        with self._lock:
+            sign_ns = counts_from(sent_ns, self._around.clock.monotonic_ns(), limit_ns)
+            self._confirmed_ns = max(self._confirmed_ns, sign_ns)
+        self.review()
+
+    def _tick_later(self) -> None:
+        if self._is_watching:
+            self._around.timer.add(CallTask(TICK_MS, self._tick))
+
+    def _tick(self) -> None:
+        self._tick_later()
+        self.review()
+        self._end_waits()
+
+    def _end_waits(self) -> None:
+        if self._misses_a_sign():
+            self._around.end_waits()
+
+    def _misses_a_sign(self) -> bool:
+        """As of the last review."""
+        return (signs := self._signs) is not None and signs.missed_ns != FOREVER_NS
+
+    # -- requests ----------------------------------------------------------------------------------------------------
+
+    def is_replicated(self, partition: Partition | None) -> bool:
+        """Whether it has a replica on another machine."""
+        return partition is not None and not self._machine.issuperset(partition.assignment)
+
+    def concerns(self, partition: Partition | None) -> bool:
+        """Whether another broker could take this one's place as its leader."""
+        return partition is not None and partition.is_leader and self.is_replicated(partition)
+
+    def doubts(self, partition: Partition) -> bool:
+        """Whether a write to the partition must go to `hold`."""
+        return self._is_watching and self.concerns(partition) and self._has_passed(_WRITES, partition)
+
+    def doubts_offsets(self, partition: Partition | None) -> bool:
+        """Whether a successor may have passed the partition's offsets, so that a request must go to `hold_read`."""
+        if partition is None or not (self._is_watching and self.is_replicated(partition)):
+            return False
+        return self._has_passed(_OFFSETS, partition)
+
+    def _has_passed(self, deadline: _Deadline, partition: Partition) -> bool:
+        if (deadlines := self._deadlines) is None:  # the partition may have got a follower since the last review
+            return bool(self._followers_of(partition))
+        return self._around.clock.monotonic_ns() >= deadline(deadlines)
+
+    def awaits_isr(self, partition: Partition) -> bool:
+        """Whether a write with `acks=1` must wait for the ISR, because a follower can be elected at any moment."""
+        return self._expired_epoch is not None and len(partition.isr_state.isr) > 1
+
+    def hold(self, write: Request, timeout_ms: int) -> None:
+        """The write is dispatched again if the doubt ends while its client waits. Otherwise its connection is closed.
+
+        A `timeout_ms` that is not positive says nothing about how long the client waits.
+        """
+        self._hold(_Held(write, write.received_ns + timeout_ms * _MS if timeout_ms > 0 else FOREVER_NS, True))
+
+    def hold_read(self, request: Request) -> None:
+        """The request is dispatched again if a sign comes soon. Otherwise a tick closes its connection."""
+        self._hold(_Held(request, self._around.clock.monotonic_ns() + (OFFSET_WAIT_MS - TICK_MS) * _MS, False))
+
+    def _hold(self, held: _Held) -> None:
+        if not self._misses_a_sign():  # one may have come since the last review
+            self.review()
+        with self._lock:
+            if (end := self._end_of(held, self._around.clock.monotonic_ns())) is None:
+                if not self._held or self._held_bytes + held.request.size <= MAX_HELD_BYTES:
+                    self._held.append(held)
+                    self._held_bytes += held.request.size
+                    return
+                end = Request.close_connection
+        end(held.request)
+
+    def _end_of(self, held: _Held, now_ns: int) -> Callable[[Request], None] | None:
+        """What to do with the request, without the lock. None lets it wait."""
+        if now_ns >= held.deadline_ns or (held.is_write and self.is_isolated):
+            return Request.close_connection
+        if self._deadlines is not None and now_ns >= (_WRITES if held.is_write else _OFFSETS)(self._deadlines):
+            return None
+        return _resume
+
+    def _take_ended(self, now_ns: int) -> list[Callable[[], None]]:
+        ends = [(each, self._end_of(each, now_ns)) for each in self._held]
+        self._held = [each for each, end in ends if end is None]
+        self._held_bytes = sum(each.request.size for each in self._held)
+        return [partial(end, each.request) for each, end in ends if end is not None]
+
+    # -- the judgement -----------------------------------------------------------------------------------------------
+
+    def review(self) -> None:
+        if not self._is_watching:
+            return
+        with self._lock:
+            now_ns, session_ms = self._around.clock.monotonic_ns(), self._around.session_ms()
+            signs = self._fetches.by_replica(now_ns, session_ms * _MS, slow_limit_ms(session_ms) * _MS)
+            sign_ns, is_probe_due = self._last_fetch_ns(signs, now_ns), False
+            if sign_ns is not None and self._expired_epoch is not None:
+                sign_ns = self._fetched_by_all_ns(signs, now_ns)
+            elif sign_ns is not None:
+                if is_probe_due := now_ns - max(sign_ns, self._probed_ns) >= SILENCE_MS * _MS:
+                    self._probed_ns = now_ns
+                sign_ns = max(sign_ns, self._confirmed_ns)
+            was_isolated = self.is_isolated
+            self._judge(sign_ns, now_ns, session_ms)
+            is_isolated, ends = self.is_isolated, self._take_ended(now_ns)
+        if is_probe_due:
+            self._around.probe(partial(self._note_confirmation, now_ns))
+        for end in ends:
+            end()
+        if is_isolated and not was_isolated:
+            logger.warning(
+                "this broker is %s. It may have been replaced, so it closes the connections of clients that write to "
+                "replicated partitions, wait on them or act in a group",
+                PROBLEM,
+            )
+        elif was_isolated and not is_isolated:
+            logger.info("this broker is no longer isolated")
+
+    def _judge(self, sign_ns: int | None, now_ns: int, session_ms: int) -> None:
+        """`sign_ns` is None if no sign is needed."""
+        if sign_ns is None:
+            self._signs, self._deadlines, self.is_isolated = None, None, False
+        else:
+            self._signs = updated(self._signs, sign_ns, self._around.heard_ns(), now_ns, session_ms)
+            self._deadlines = deadlines_of(self._signs, session_ms)
+            self.is_isolated = now_ns >= self._deadlines.connections_ns
+        self.until_ns = self._deadlines.writes_ns if self._deadlines and self._expired_epoch is None else NEVER_NS
+
+    def _last_fetch_ns(self, signs: dict[int, int], now_ns: int) -> int | None:
+        """Of the in-sync followers; None if there are none. The search ends at the first that is not silent."""
+        seen = set(self._machine)
+        self._silent, last_ns = set(), NEVER_NS
+        for each in list(self._around.partitions.slots.values()):
+            if isinstance(each, Partition) and each.remote_replicas and not seen.issuperset(each.isr_state.isr):
+                seen |= (followers := self._followers_of(each))
+                last_ns = max([last_ns, *(signs.get(follower, NEVER_NS) for follower in followers)])
+                if now_ns - last_ns < SILENCE_MS * _MS:
+                    return last_ns
+        self._silent = seen - self._machine
+        return last_ns if self._silent else None
+
+    def _fetched_by_all_ns(self, signs: dict[int, int], now_ns: int) -> int:
+        """The oldest of the last fetches of all replicas that could have succeeded this broker."""
+        replicas: set[int] = set()
+        self._silent = set()
+        for each in list(self._around.partitions.slots.values()):
+            if isinstance(each, Partition) and self.concerns(each):
+                if not set(each.isr_state.isr).issuperset(each.assignment) or _NOBODY in self._followers_of(each):
+                    return NEVER_NS
+                replicas.update(each.remote_replicas)
+        self._silent = {each for each in replicas if now_ns - signs.get(each, NEVER_NS) >= SILENCE_MS * _MS}
+        return min((signs.get(each, NEVER_NS) for each in replicas), default=NEVER_NS)
+
+    def _followers_of(self, partition: Partition) -> set[int]:
+        """The in-sync followers on other machines, whose fetches show that this broker still leads the partition.
+
+        If the metadata have announced a role that has yet to arrive, no follower proves anything.
+        """
+        if not (followers := set(partition.isr_state.isr) - self._machine) or not partition.replica.takes_writes:
+            return set()
+        if (known := self._around.metadata.partition_state(*partition.topic_partition)) is None:
+            return set()
+        return {_NOBODY} if known.leader_epoch > partition.leader_epoch else followers
+
+
+def _resume(request: Request) -> None:
+    """A client that has hung up repeats its write elsewhere, and those that it has sent behind it."""
+    if request.is_gone:
+        request.close_connection()
+    else:
+        request.dispatch_again()

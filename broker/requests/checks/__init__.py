@@ -1,0 +1,1 @@
+"""The checks and look-ups that the handlers of several APIs share."""

@@ -1,0 +1,89 @@
+"""Configs of many resources in one request: each is answered for itself, whatever happens to the others."""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Sequence
+from typing import Any, Protocol, TypeVar
+
+from odradek.broker.admin.configs import (
+    BROKER_RESOURCE,
+    CLIENT_METRICS_RESOURCE,
+    GROUP_RESOURCE,
+    NO_GROUP_CONFIGS,
+    TOPIC_RESOURCE,
+)
+from odradek.broker.cluster.zookeeper_errors import client_error_of
+from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.checks.kafka4 import refuse_disabled
+from odradek.broker.requests.registry import Call
+from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.network.protocol.errors import ApiError, ErrorCode
+
+logger = logging.getLogger("broker.requests.config_resources")
+
+
+class _Resource(Protocol):
+    resource_type: int
+    resource_name: str
+
+
+R = TypeVar("R", bound=_Resource)
+A = TypeVar("A")
+
+
+def alter_each(resources: Sequence[R], alter: Callable[[R], None], make: Callable[..., A]) -> list[A]:
+    """Alter every resource and tell what became of it; `make` is the response's struct for one resource."""
+    counts = Counter((resource.resource_type, resource.resource_name) for resource in resources)
+    answers = []
+    for resource in resources:
+        code, message = ErrorCode.NONE, None
+        try:
+            if counts[resource.resource_type, resource.resource_name] > 1:
+                raise ApiError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
+            alter(resource)
+        except Exception as error:
+            code, message = failure_of(error, resource)
+        answers.append(altered(resource, make, code, message))
+    return answers
+
+
+def altered(resource: _Resource, make: Callable[..., A], code: ErrorCode, message: str | None) -> A:
+    """The answer for one resource: a failure always has a text."""
+    return make(
+        error_code=code,
+        error_message=message if code is ErrorCode.NONE else message or code.message,
+        resource_type=resource.resource_type,
+        resource_name=resource.resource_name,
+    )
+
+
+def failure_of(error: Exception, resource: _Resource) -> tuple[ErrorCode, str | None]:
+    """What the resource's answer says of `error`. One that nobody has foreseen is logged, for the answer hides it."""
+    code, message = client_error_of(error)
+    if code is ErrorCode.UNKNOWN_SERVER_ERROR and not isinstance(error, ApiError):
+        logger.error("configs of %r (type %d)", resource.resource_name, resource.resource_type, exc_info=error)
+    return code, message
+
+
+def require_group_configs(call: Call[Any]) -> None:
+    """Raises INVALID_REQUEST, as Kafka does in ZooKeeper mode, while groups have no configs."""
+    if not call.broker.config_admin.serves_groups:
+        refuse_disabled(call, NO_GROUP_CONFIGS, ErrorCode.INVALID_REQUEST)
+
+
+def authorize_alter_configs(call: Call[Any], resource_type: int, name: str) -> None:
+    """Raises INVALID_REQUEST for a type that cannot be altered, or the authorization error of the resource."""
+    if resource_type == TOPIC_RESOURCE:
+        require(call, Operation.ALTER_CONFIGS, ResourceType.TOPIC, name)
+        return
+    if resource_type == GROUP_RESOURCE:
+        require_group_configs(call)
+        require(call, Operation.ALTER_CONFIGS, ResourceType.GROUP, name)
+        return
+    if resource_type not in (BROKER_RESOURCE, CLIENT_METRICS_RESOURCE):
+        raise ApiError(ErrorCode.INVALID_REQUEST, f"Unknown resource type {resource_type}")
+    require(call, Operation.ALTER_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME)
+    if resource_type == CLIENT_METRICS_RESOURCE and not call.broker.config_admin.serves_client_metrics:
+        raise ApiError(ErrorCode.INVALID_REQUEST, "Client metrics are only supported on KRaft clusters")

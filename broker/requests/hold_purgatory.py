@@ -1,0 +1,200 @@
+"""The purgatory in which requests are held.
+
+A request is held for *causes*. Each has a key, by which the work that ends it wakes the request, and a test of whether
+it has ended. The request is then dispatched again, so all its checks are repeated. These rules bound the cost:
+
+- All holds of one request together last at most `odradek.request.hold.max.ms`.
+- A held request blocks its connection. So a cause that has outlasted a hold is *suspended*: no request waits for it
+  again until it has ended, or until no request has met it for a minute. A request may name its *sender*, and then
+  suspends the cause for that sender only.
+- A connection on which three holds have expired within a minute gets no further one meanwhile.
+- Held requests are limited in number and bytes. One that does not fit is not held.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Hashable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from odradek.broker.config.dynamic.change_listener import ConfigListener
+from odradek.broker.requests.deletions import Deletions
+from odradek.broker.requests.rounds import Rounds
+from odradek.network.server.requests.request import Request
+from odradek.timer.purgatory import DelayedOperation, Purgatory
+
+Causes = Mapping[Any, Callable[[], bool]]
+"""This maps each key to the test of whether its cause has ended. Tests run on any thread, and wait for nothing."""
+
+MAX_REQUESTS: Final = 10_000
+MAX_BYTES: Final = 64 << 20
+MAX_SUSPENDED: Final = 10_000
+SUSPENSION_MS: Final = 60_000
+_MAX_SENDERS: Final = 32
+"""A cause that this many senders have waited for in vain is suspended for all."""
+_MAX_EXPIRIES: Final = 3
+_MAX_HOLDS: Final = 8
+"""A request is held at most this often, even if its causes end at once and come back."""
+
+
+@dataclass(slots=True)
+class Held:
+    """What a request keeps from one dispatch to the next, in `Request.held`."""
+
+    deadline_ms: int
+    memo: Any = None
+    """Its handler notes here what it must not do twice."""
+    goes_stale: bool = False
+    """It must not take effect once its connection has closed, since its client may have sent newer requests."""
+    sender: Hashable = None
+    used_ns: int = 0
+    holds_left: int = _MAX_HOLDS
+
+
+def memo_of(request: Request) -> Any:
+    """Returns None for a request that has not been held."""
+    return None if request.held is None else request.held.memo
+
+
+def resumes(request: Request) -> bool:
+    """Whether a request that was held is served again. If not, it has been dropped, and its connection is read on."""
+    if request.held.goes_stale and request.is_gone:
+        request.respond(None)
+        return False
+    request.dequeued_ns -= request.held.used_ns  # for the request quota
+    return True
+
+
+class _Suspension(NamedTuple):
+    has_ended: Callable[[], bool]
+    met_ms: int
+    """When a request last met the cause."""
+    senders: tuple[Hashable, ...]
+
+
+class _Hold(DelayedOperation):
+    def __init__(self, timeout_ms: int, causes: Causes, end: Callable[[Causes], None]) -> None:
+        super().__init__(timeout_ms)
+        self._left = dict(causes)
+        self._end = [end]
+        self._lasting: Causes = {}
+
+    def try_complete(self) -> bool:
+        """A cause that was seen to end is not tested again, so a request for many topics costs linear time."""
+        left = self._left
+        while left and next(reversed(left.values()))():
+            left.popitem()
+        return not left and self.force_complete()
+
+    def run(self) -> None:
+        self._lasting = {key: has_ended for key, has_ended in self._left.copy().items() if not has_ended()}
+        super().run()
+
+    def on_complete(self) -> None:
+        """This lets go of the request, since the purgatory may list the operation for a while."""
+        self._end.pop()(self._lasting)
+
+
+class Holds:
+    """The held requests of one broker. It is thread-safe, and holds nothing until it is opened."""
+
+    def __init__(self) -> None:
+        self.max_ms = 0
+        self.rounds = Rounds()
+        self.deletions = Deletions()
+        self.config_listeners: list[ConfigListener] = []
+        self.named_topics: set[str] = set()
+        """A controller has named these internal topics to this broker."""
+        self._purgatory: Purgatory[DelayedOperation] | None = None
+        self._lock = threading.Lock()
+        self._requests = self._bytes = 0
+        self._suspended: dict[Hashable, _Suspension] = {}
+        """The oldest comes first."""
+
+    def open(self, purgatory: Purgatory[DelayedOperation], max_ms: int) -> None:
+        self._purgatory, self.max_ms = purgatory, max_ms
+
+    def hold(
+        self,
+        request: Request,
+        causes: Causes,
+        *,
+        memo: Any = None,
+        goes_stale: bool = False,
+        sender: Hashable = None,
+        then: Callable[[], None] | None = None,
+        is_contested: bool = False,
+    ) -> bool:
+        """Returns False if the request is not held, and the caller has to respond.
+
+        Otherwise the request is dispatched again when its causes have ended or its time is up. If its response is known
+        already, `then` is called instead. Requests compete for what `is_contested`, so only time limits their holds.
+        """
+        if (purgatory := self._purgatory) is None or not causes:
+            return False
+        now = purgatory.timer.clock.monotonic_ms()
+        expiries = request.connection.expired_holds_ms
+        if len(expiries) == _MAX_EXPIRIES and now - expiries[0] < SUSPENSION_MS:
+            return False
+        held = request.held or Held(now + self.max_ms)
+        causes = {key: has_ended for key, has_ended in causes.items() if not self._is_suspended(key, sender, now)}
+        if not (causes and held.holds_left and now < held.deadline_ms and self._reserve(request.size)):
+            return False
+        held.holds_left -= not is_contested
+        held.memo, held.goes_stale, held.sender, request.held = memo, goes_stale, sender, held
+        if request.dequeued_ns:
+            held.used_ns = max(0, (request.local_done_ns or request.responder.now_ns()) - request.dequeued_ns)
+        end = partial(self._end, request, then or request.dispatch_again)
+        purgatory.try_complete_else_watch(_Hold(held.deadline_ms - now, causes, end), list(causes))
+        return True
+
+    def wake(self, key: Hashable) -> None:
+        """The cause with this key may have ended. The caller may hold locks, since requests continue elsewhere."""
+        if (suspended := self._suspended.get(key)) is not None and suspended.has_ended():  # lock-free: one look-up
+            self.reinstate(key)
+        if self._purgatory is not None:
+            self._purgatory.check_and_complete(key)
+
+    def reinstate(self, key: Hashable) -> None:
+        """Let requests wait for this key again, whatever has become of its suspended cause."""
+        with self._lock:
+            self._suspended.pop(key, None)
+
+    def release(self, key: Hashable) -> None:
+        """End the holds with this key, although their cause may last."""
+        for each in () if self._purgatory is None else self._purgatory.cancel_for_key(key):
+            each.force_complete()
+
+    def _is_suspended(self, key: Hashable, sender: Hashable, now_ms: int) -> bool:
+        if (suspended := self._suspended.get(key)) is None:  # lock-free: one look-up
+            return False
+        has_ended, met_ms, senders = suspended
+        lasts = now_ms - met_ms < SUSPENSION_MS and not has_ended()
+        with self._lock:
+            if (current := self._suspended.pop(key, None)) is not None and lasts:
+                self._suspended[key] = current._replace(met_ms=now_ms)
+        return lasts and (sender in senders or len(senders) == _MAX_SENDERS)
+
+    def _reserve(self, size: int) -> bool:
+        with self._lock:
+            if self._requests >= MAX_REQUESTS or self._bytes + size > MAX_BYTES:
+                return False
+            self._requests += 1
+            self._bytes += size
+            return True
+
+    def _end(self, request: Request, then: Callable[[], None], lasting: Causes) -> None:
+        held, connection = request.held, request.connection
+        if lasting:
+            connection.expired_holds_ms = (*connection.expired_holds_ms, held.deadline_ms)[-_MAX_EXPIRIES:]
+        with self._lock:
+            self._requests -= 1
+            self._bytes -= request.size
+            for key, has_ended in lasting.items():
+                senders = {held.sender, *(self._suspended[key].senders if key in self._suspended else ())}
+                self._suspended[key] = _Suspension(has_ended, held.deadline_ms, tuple(senders)[:_MAX_SENDERS])
+                if len(self._suspended) > MAX_SUSPENDED:
+                    del self._suspended[next(iter(self._suspended))]
+        then()

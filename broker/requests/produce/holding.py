@@ -1,0 +1,191 @@
+"""Holds a Produce request whose batches can be appended in a moment, and would be lost or reordered if refused now.
+
+| It waits for | Decided by | If the wait is in vain, or no hold is available |
+|---|---|---|
+| a partition that this broker has yet to learn of | `holds_for_partitions` | the partition is unknown |
+| an `Obstacle` of a partition that this broker leads | `Gate` | the obstacle decides |
+| a planned change of the partition's leader, which is also an `Obstacle` | `Gate` | the append takes its course |
+| a sign that this broker has not been replaced | `Isolation`, which holds it | its connection is closed |
+
+A held request blocks its connection, and is later dispatched again whole. So the decision comes before any of its
+partitions is appended, and before any request behind it is gathered.
+
+After the expiry of the broker's session, the gate also makes a request with `acks=1` one with `acks=all`.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Hashable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from odradek.broker.replication.leader_appender import Guard
+from odradek.broker.replication.partition import Partition
+from odradek.broker.requests.holds.topics import holds_for_news, is_known
+from odradek.broker.requests.produce.admission import Produce
+from odradek.broker.requests.produce.routes import Route, Routes
+from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.log.partition.leader_appends import is_stored
+from odradek.log.records.append_types import refused
+from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET, RecordBatch
+from odradek.log.records.traits import REFUSED
+from odradek.network.protocol.errors import ApiError, ErrorCode
+
+if TYPE_CHECKING:
+    from odradek.broker.requests.context import BrokerContext
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+_ROOM: Final = "room"
+_ISR_WAIT_MS: Final = 30_000
+"""For a request with `acks=1` that names no timeout, since it expects no wait."""
+
+
+class Obstacle(NamedTuple):
+    """Why a partition takes no batch at the moment."""
+
+    key: Hashable
+    has_ended: Callable[[], bool]
+    """The key and the test are those of a cause in `Holds`."""
+    refusal: ApiError | None = None
+    """The error of a batch that cannot wait. Without one, such a batch is appended."""
+
+
+def gate_of(broker: BrokerContext) -> Gate | None:
+    """None while no partition can have an obstacle, which is the rule. The requests must be in `Drains.admitted`."""
+    replicas = broker.replica_manager
+    guard = replicas.appender.guard
+    if guard is None and not replicas.drains.pauses and broker.clock.monotonic_ns() < broker.isolation.until_ns:
+        return None
+    return Gate(broker, guard)
+
+
+class Gate:
+    """Decides on the requests that one thread is about to append together, in their order."""
+
+    def __init__(self, broker: BrokerContext, guard: Guard | None) -> None:
+        self._holds, self._news = broker.holds, broker.client_faults
+        self._guard, self._pauses = guard, broker.replica_manager.drains.pauses
+        self._isolation = broker.isolation
+        self._passed_bytes = 0
+
+    def _obstacle(self, partition: Partition, acks: int, size: int) -> Obstacle | None:
+        """All reasons to wait for one partition are here. `size` is that of the request's batches up to this one.
+
+        A write with `acks=0` passes a drain: nobody could tell its producer to repeat it at the successor.
+        """
+        if (guard := self._guard) and (shortage := guard.shortage(partition, self._passed_bytes, size)) is not None:
+            key = _ROOM, partition.topic_partition
+            return Obstacle(key, partial(guard.has_room, partition, size, partial(self._holds.wake, key)), shortage)
+        if (pause := self._pauses.get(partition)) is not None and (acks or not partition.is_leader):
+            return None if pause.has_ended() else Obstacle(pause, pause.has_ended)
+        return None
+
+    def passes(self, produce: Produce) -> bool:
+        """Whether the request meets no obstacle. If it meets one, nothing else has changed."""
+        self._raise_acks(produce)
+        return not (self._is_doubted(produce) or self._obstacles(produce))
+
+    def holds(self, produce: Produce) -> bool:
+        """Whether the request is held. If not, the caller appends it, with the batches that have met a refusal."""
+        if self._is_doubted(produce):
+            self._isolation.hold(produce.request, produce.timeout_ms)
+            return True
+        self._raise_acks(produce)
+        if not (obstacles := self._obstacles(produce)):
+            return False
+        causes = {each.key: each.has_ended for each in obstacles.values()}
+        if self._holds.hold(produce.request, causes, sender=_writer_of(produce), is_contested=True):
+            return True
+        refusals = {route: each.refusal for route, each in obstacles.items() if each.refusal is not None}
+        for refusal in (each for each in refusals.values() if self._news.is_new(each.message)):
+            logger.warning("refusing producers that cannot wait: %s", refusal)
+        for batches in (topic.batches for topic in produce.topics):
+            for route in refusals.keys() & batches.keys():
+                log = None if route.partition is None else route.partition.log
+                if log is not None and not is_stored(log, batches[route]):
+                    batches[route] = refused(batches[route].data, refusals[route])
+            self._passed_bytes += sum(len(each.data) for each in batches.values() if not each.traits & REFUSED)
+        return False
+
+    def _is_doubted(self, produce: Produce) -> bool:
+        return produce.acks != 0 and any(map(self._isolation.doubts, _partitions_of(produce)))
+
+    def _raise_acks(self, produce: Produce) -> None:
+        if produce.acks == 1 and any(map(self._isolation.awaits_isr, _partitions_of(produce))):
+            produce.acks, produce.timeout_ms = -1, produce.timeout_ms if produce.timeout_ms > 0 else _ISR_WAIT_MS
+
+    def _obstacles(self, produce: Produce) -> dict[Route, Obstacle]:
+        """A request that has none counts as passed."""
+        found, size = {}, 0
+        for route, batch in (each for topic in produce.topics for each in topic.batches.items()):
+            if route.partition is not None and not batch.traits & REFUSED:
+                size += len(batch.data)
+                if (obstacle := self._obstacle(route.partition, produce.acks, size)) is not None:
+                    found[route] = obstacle
+        if not found:
+            self._passed_bytes += size
+        return found
+
+
+def _partitions_of(produce: Produce) -> Iterator[Partition]:
+    return filter(None, (route.partition for topic in produce.topics for route in topic.batches))
+
+
+def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce) -> bool:
+    """Whether a request with `failures` is held. Nothing of it has been appended."""
+    missing = {
+        key: index
+        for key, _, _, _, sent in produce.topics
+        for index in sent
+        if index >= 0 and not is_known(routes.snapshot, key, index)
+    }
+    unknown = [(key, index) for key, index in missing.items() if _may_come(broker, produce, key)]
+    if not unknown or _is_denied(broker, produce):
+        return False
+    return holds_for_news(broker, produce.request, unknown, _writer_of(produce))
+
+
+def _writer_of(produce: Produce) -> Hashable:
+    """One writer's wait in vain must not cost the next one its first batch, so each waits once by itself.
+
+    Those with `acks=0` count as one, since each failure gives them a new connection.
+    """
+    if produce.acks == 0:
+        return None
+    records = next(records for topic in produce.topics for records in topic.sent.values())
+    if len(records) >= HEADER_SIZE and records[MAGIC_OFFSET] == 2 and (number := RecordBatch(records).producer_id) >= 0:
+        return number
+    return produce.request.connection.id
+
+
+def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bool:
+    """A deleted id never returns, but a name may.
+
+    A producer with `acks=0` that was connected during the deletion goes on writing until its connection closes. Only
+    then does it ask for the topic, which may create it, so a hold would add to its losses.
+    """
+    deletions, request = broker.holds.deletions, produce.request
+    if (deleted_ns := deletions.time_ns(topic, request.received_ns)) is None:
+        return True
+    if not isinstance(topic, str):
+        return False
+    return produce.acks != 0 or not deletions.refuse_if_unaware(request, topic, deleted_ns)
+
+
+def _is_denied(broker: BrokerContext, produce: Produce) -> bool:
+    """An unknown topic id has no name to authorize, so its sender must at least be allowed to write some topic."""
+    authorizer, connection, name = broker.authorizer, produce.request.connection, produce.transactional_id
+    if authorizer.allows_everything:
+        return False
+    errors = {each.error for each in produce.failures.values()}
+    if ErrorCode.TOPIC_AUTHORIZATION_FAILED in errors:
+        return True
+    if name and not authorizer.authorize(
+        connection, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, name, explicit=False
+    ):
+        return True
+    return ErrorCode.UNKNOWN_TOPIC_ID in errors and not authorizer.authorize_any(
+        connection, Operation.WRITE, ResourceType.TOPIC
+    )

@@ -1,0 +1,80 @@
+"""Decides how far a connection is read past a write that only waits for its replicas.
+
+The order of requests and responses is kept in `network/server/connections/flow.py`. At a bound the write is simply not passed, so
+its connection waits for the response, as it does in Kafka.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from operator import attrgetter
+from typing import Final, Protocol, TypeVar
+
+from odradek.network.server.limits.memory_pool import MemoryPool
+from odradek.network.server.reactor.successors import Successors
+from odradek.network.server.requests.request import Request
+
+MAX_BYTES: Final = 32 << 20
+"""The memory of all writes that have been passed and are unanswered, by an estimate."""
+_REQUEST_BYTES: Final = 3 << 10
+
+Terms = tuple[int, int]
+"""An estimate of what a waiting write occupies beyond what every request does, and the depth that it allows."""
+
+
+class _Write(Protocol):
+    @property
+    def request(self) -> Request: ...
+
+
+W = TypeVar("W", bound=_Write)
+
+has_more: Final = attrgetter("request.link.ahead")
+"""Whether more bytes have arrived with a write."""
+
+
+class ReadAhead:
+    """One broker's bounds. It is thread-safe."""
+
+    def __init__(self, depth: int) -> None:
+        self.depth = depth
+        self.memory = MemoryPool(MAX_BYTES)
+
+    def pass_over(self, request: Request, terms: Terms) -> None:
+        """Let the next request start once the depth allows it. This one is appended."""
+        kept_bytes, depth = terms
+        if release := self._reserve(request, kept_bytes):
+            request.read_on(depth, release)
+
+    def gather(
+        self, writes: list[W], terms_of: Callable[[W], Terms | None], check: Callable[[W, Request], W | None]
+    ) -> None:
+        """Start and add the writes that have arrived behind these. The caller appends all in this turn, and in order.
+
+        `check` makes a write of the request behind another, and stores nothing. `terms_of` returns None for a write
+        that anything could keep from that append. Such a write, or one whose check raises, is left for a later turn.
+        The connections take turns, so that they share the bounds.
+        """
+        successors: Successors = writes[0].request.responder.successors
+        lasts = deque((each, terms) for each in filter(has_more, writes) if (terms := terms_of(each)))
+        while lasts and self.memory.available > 0:
+            last, (kept_bytes, depth) = lasts.popleft()
+            if (request := successors.peek(last.request, depth)) is None:
+                continue
+            try:
+                write = check(last, request)
+            except Exception:  # its own turn reports this
+                continue
+            if write is None or (terms := terms_of(write)) is None:
+                continue
+            release = self._reserve(last.request, kept_bytes)
+            if release is not None and successors.start(last.request, request, release):
+                writes.append(write)
+                lasts.append((write, terms))
+
+    def _reserve(self, request: Request, kept_bytes: int) -> Callable[[], None] | None:
+        """Returns what releases the memory, or None at the bound."""
+        size = _REQUEST_BYTES + request.body_offset + kept_bytes
+        return partial(self.memory.release, size) if self.memory.try_allocate(size) else None

@@ -1,0 +1,1 @@
+"""Access control lists: their store, their index and the authorizer."""

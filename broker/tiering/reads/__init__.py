@@ -1,0 +1,1 @@
+"""Serves fetches and offset look-ups from the remote store."""

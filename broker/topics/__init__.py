@@ -1,1 +1,0 @@
-"""Topics made, grown and deleted on behalf of clients."""

@@ -1,0 +1,1 @@
+"""What the controller does when brokers come, stop, fail or return."""

@@ -1,0 +1,1 @@
+"""How the controller tells the brokers: LeaderAndIsr, UpdateMetadata and StopReplica, batched, queued and sent."""

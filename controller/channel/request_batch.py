@@ -1,0 +1,223 @@
+"""Collecting what brokers must be told: at most one LeaderAndIsr, UpdateMetadata and StopReplica a broker and batch."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import lru_cache
+
+from odradek.controller.channel.interface import BrokerChannels
+from odradek.controller.channel.outbox import Outbox
+from odradek.controller.channel.requests import StopState
+from odradek.controller.config import ControllerConfig
+from odradek.controller.context import ControllerContext
+from odradek.controller.elections.quorum import Machines
+from odradek.controller.zk.znodes.payloads import (
+    EPOCH_DURING_DELETE,
+    LEADER_DURING_DELETE,
+    NO_LEADER,
+    Eligibility,
+    PartitionState,
+    ReplicaAssignment,
+)
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState, LeaderAndIsrResponse
+from odradek.network.protocol.messages.stop_replica import StopReplicaResponse
+from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataResponse
+from odradek.network.protocol.replica_tags import Doubt, Guidance, Standing, tags_of
+
+
+@dataclass(frozen=True, slots=True)
+class ResponseHandlers:
+    """Called on channel threads; each must only enqueue."""
+
+    leader_and_isr: Callable[[int, LeaderAndIsrResponse], None]
+    update_metadata: Callable[[int, UpdateMetadataResponse], None]
+    # the broker, the answer, and the partitions of the request that were to be deleted
+    stop_replica: Callable[[int, StopReplicaResponse, frozenset[TopicPartition]], None]
+
+
+class RequestBatch:
+    """One batch after the other. Use as `with batch: ...add...`: it is sent at the end, or dropped on an error."""
+
+    def __init__(
+        self,
+        config: ControllerConfig,
+        context: ControllerContext,
+        channels: BrokerChannels,
+        handlers: ResponseHandlers,
+    ) -> None:
+        self._context = context
+        self.outbox = Outbox(config, context, channels, handlers)
+        self._leader_and_isr: dict[int, dict[TopicPartition, LeaderAndIsrPartitionState]] = {}
+        self._stop_replica: dict[int, dict[TopicPartition, StopState]] = {}
+        self._update_metadata_brokers: set[int] = set()
+        self._update_metadata: dict[TopicPartition, UpdateMetadataPartitionState] = {}
+        self._open = False
+
+    def __enter__(self) -> RequestBatch:
+        if self._open:
+            raise RuntimeError("a request batch cannot be opened inside another")
+        self._clear()
+        self._open = True
+        return self
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        self._open = False
+        try:
+            if error_type is None:
+                self.outbox.put(
+                    self._leader_and_isr, self._update_metadata_brokers, self._update_metadata, self._stop_replica
+                )
+        finally:
+            self._clear()
+
+    def add_leader_and_isr(
+        self,
+        brokers: Iterable[int],
+        partition: TopicPartition,
+        state: PartitionState,
+        assignment: ReplicaAssignment,
+        *,
+        is_new: bool,
+    ) -> None:
+        """Tell `brokers` the leadership of a partition, and everybody by UpdateMetadata."""
+        is_guarded = len(assignment.replicas) == 1 or self._context.ballots.is_guarded(partition)
+        guidance = self._guidance_of(state, assignment, is_guarded=is_guarded)
+        for broker in brokers:
+            if broker < 0:
+                continue
+            states = self._leader_and_isr.setdefault(broker, {})
+            before = states.get(partition)
+            states[partition] = LeaderAndIsrPartitionState(
+                topic_name=partition.topic,
+                partition_index=partition.partition,
+                controller_epoch=state.controller_epoch,
+                leader=self._leader_of(partition, state),
+                leader_epoch=state.leader_epoch,
+                isr=_broker_ids(state.isr),
+                partition_epoch=state.partition_epoch,
+                replicas=_broker_ids(assignment.replicas),
+                adding_replicas=_broker_ids(assignment.adding),
+                removing_replicas=_broker_ids(assignment.removing),
+                # Once true it stays true within a batch.
+                is_new=is_new or (before is not None and before.is_new),
+                leader_recovery_state=state.recovery_state,
+                unknown_tags=guidance if broker in self._context.ballots.reporting else None,
+            )
+        self.add_update_metadata(self._context.registered_ids, [partition])
+
+    def _leader_of(self, partition: TopicPartition, state: PartitionState) -> int:
+        """A leader from a backup must not serve: the comparison that follows could discard what it has accepted."""
+        return NO_LEADER if partition in self._context.unvoided else state.leader
+
+    def mark_chosen(self, partition: TopicPartition, state: PartitionState) -> None:
+        """After `add_leader_and_isr`: the leader was elected by the reports, so it leads even if it is in doubt."""
+        guidance = self._guidance_of(state, self._context.assignment(partition), is_guarded=True, is_chosen=True)
+        self._leader_and_isr[state.leader][partition].unknown_tags = guidance
+
+    def _guidance_of(
+        self, state: PartitionState, assignment: ReplicaAssignment, *, is_guarded: bool, is_chosen: bool = False
+    ) -> dict[int, bytes] | None:
+        ballots = self._context.ballots
+        count = ballots.settled_machines(assignment) if ballots.may_share else 0
+        return _guidance(state.eligibility, is_guarded, is_chosen, ballots.machines(assignment), count)
+
+    def add_stop_replica(self, brokers: Iterable[int], partition: TopicPartition, *, delete: bool) -> None:
+        """Tell `brokers` to stop fetching a partition and, with `delete`, to remove its log."""
+        context = self._context
+        if context.is_queued_for_deletion(partition.topic):
+            epoch = EPOCH_DURING_DELETE
+        else:
+            state = context.leadership.get(partition)
+            epoch = -1 if state is None else state.leader_epoch
+        for broker in brokers:
+            if broker < 0:
+                continue
+            partitions = self._stop_replica.setdefault(broker, {})
+            before = partitions.get(partition)
+            partitions[partition] = StopState(epoch, delete or (before is not None and before.delete))
+
+    def add_update_metadata(self, brokers: Iterable[int], partitions: Iterable[TopicPartition]) -> None:
+        """Tell `brokers` the cluster's brokers and the leadership of `partitions` (those that have any)."""
+        self._update_metadata_brokers.update(broker for broker in brokers if broker >= 0)
+        for partition in partitions:
+            state = self._metadata_of(partition)
+            if state is not None:
+                self._update_metadata[partition] = state
+
+    def _metadata_of(self, partition: TopicPartition) -> UpdateMetadataPartitionState | None:
+        context = self._context
+        state = context.leadership.get(partition)
+        if state is None:
+            return None
+        replicas = context.replicas(partition)
+        offline = tuple(item for item in replicas if not context.is_replica_online(item, partition))
+        deleting = context.is_queued_for_deletion(partition.topic)
+        return UpdateMetadataPartitionState(
+            topic_name=partition.topic,
+            partition_index=partition.partition,
+            controller_epoch=state.controller_epoch,
+            leader=LEADER_DURING_DELETE if deleting else self._leader_of(partition, state),
+            leader_epoch=0 if deleting else state.leader_epoch,
+            isr=_broker_ids(state.isr),
+            zk_version=0 if deleting else state.partition_epoch,
+            replicas=_broker_ids(replicas),
+            offline_replicas=_broker_ids(offline),
+            unknown_tags=None if deleting else self._standing(partition, state),
+        )
+
+    def _standing(self, partition: TopicPartition, state: PartitionState) -> dict[int, bytes] | None:
+        eligible, ballot = state.eligibility.replicas, self._context.ballots.of(partition, state)
+        if not eligible and ballot is None:
+            return None
+        reports = self._context.ballots.reports.get(partition, {})
+        doubted = {broker for broker, report in reports.items() if report.doubt != Doubt.NONE}
+        standing = Standing(
+            eligible=[each for each in eligible if each not in doubted],
+            last_known=[each for each in (*state.isr, *eligible) if each in doubted],
+        )
+        if ballot is not None:
+            verdict = ballot.verdict()
+            standing.awaited = list(verdict.awaited)
+            standing.ahead = [each for each in verdict.awaited if each in ballot.acknowledged]
+            standing.is_restored = state.eligibility.is_restored
+            if verdict.wait_ms is not None and set(verdict.awaited).isdisjoint(ballot.online):
+                standing.until_ms = self._context.ballots.timing.wall_ms() + verdict.wait_ms
+            standing.fallback = ballot.fallback(is_forced=True)
+            if standing.fallback in ballot.reports:
+                standing.fallback_end_offset = ballot.reports[standing.fallback].end_offset
+                standing.fallback_missing = ballot.missing(standing.fallback)
+        return tags_of(standing)
+
+    def _clear(self) -> None:
+        self._leader_and_isr = {}
+        self._stop_replica = {}
+        self._update_metadata_brokers = set()
+        self._update_metadata = {}
+
+
+@lru_cache(maxsize=256)
+def _guidance(
+    eligibility: Eligibility, is_guarded: bool, is_chosen: bool, machines: Machines | None, settled_machines: int
+) -> dict[int, bytes] | None:
+    """Shared between messages, like the lists below."""
+    guidance = Guidance(
+        is_guarded=is_guarded,
+        is_chosen=is_chosen,
+        has_eligible=bool(eligibility.replicas),
+        unclean_epoch=eligibility.unclean_epoch,
+        forked_epoch=eligibility.forked_epoch,
+        settled_machines=settled_machines,
+    )
+    if machines is not None:
+        guidance.machines = [machine for _, machine in machines.by_replica]
+    if eligibility.deleted:
+        guidance.deleted_epoch, guidance.deleted_below = eligibility.deleted
+    return None if guidance == Guidance() else tags_of(guidance)
+
+
+@lru_cache(maxsize=4096)
+def _broker_ids(ids: tuple[int, ...]) -> list[int]:
+    """As a message has them, and not to be changed: seven lists for each partition would be most of a large request."""
+    return list(ids)

@@ -1,0 +1,121 @@
+"""Reports of replicas about their logs: they end the wait for a leader, or take a replica out of its ISR."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import replace
+
+from odradek.controller.elections.rules import Election
+from odradek.controller.events.core import ControllerCore
+from odradek.controller.partitions.handovers import take_handovers
+from odradek.controller.partitions.reassignment import Reassignment
+from odradek.controller.partitions.restores import void_reported
+from odradek.controller.partitions.stalls import take_stalls
+from odradek.controller.state_machines.partitions import one_by_one
+from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
+from odradek.controller.zk.znodes.payloads import NO_LEADER, PartitionState
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.replica_tags import EpochWish, History, Report, Reports
+
+logger = logging.getLogger("controller.broker_changes")
+
+
+def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, reports: Reports | None) -> None:
+    """Runs on the event thread. A report of an earlier broker epoch or leader epoch is ignored: a newer one follows."""
+    context = core.context
+    if reports is None or broker not in context.brokers or context.brokers[broker].epoch != reports.broker_epoch:
+        return
+    context.ballots.min_isrs.update(
+        (each.topic, None if each.is_default else each.min_isr)
+        for each in reports.topics
+        if each.topic in context.topics
+    )
+    stalled = [TopicPartition(each.topic, each.partition) for each in reports.stalled]
+    _remove_from_isr(core, [PartitionReplica(each, broker) for each in take_stalls(core, broker, stalled)])
+    take_handovers(core, broker, reports.handovers)
+    changed: list[TopicPartition] = []
+    outdated: list[TopicPartition] = []
+    leaving: list[PartitionReplica] = []
+    for report in reports.replicas:
+        partition = TopicPartition(report.topic, report.partition)
+        state = context.leadership.get(partition)
+        if state is None or state.leader_epoch != report.leader_epoch or context.is_queued_for_deletion(report.topic):
+            continue
+        if report.history == History.NEWER and context.ballots.is_guarded(partition) and _is_unserved(state, report):
+            outdated.append(partition)
+            continue
+        if state.leader == NO_LEADER or broker in state.eligibility.replicas:
+            context.ballots.reports.setdefault(partition, {})[broker] = report
+            changed.append(partition)
+        if state.leader != NO_LEADER:
+            leaving += _to_remove(core, partition, state, broker, report)
+    void_reported(core, broker, outdated)
+    _remove_from_isr(core, leaving)
+    _raise_epochs(core, broker, reports.epochs)
+    elect_waiting(core, reassignment, changed)
+    for drained in reports.drained:
+        core.drains.take_report(broker, drained)
+
+
+def elect_waiting(core: ControllerCore, reassignment: Reassignment, changed: list[TopicPartition]) -> None:
+    """Elect leaders where these partitions can have one now, and tell the brokers what the others wait for."""
+    results = core.partitions.elect_waiting(changed)
+    elected = {partition for partition, result in results.items() if isinstance(result, PartitionState)}
+    if unchanged := [partition for partition in changed if partition not in elected]:
+        core.send_update_metadata(unchanged)
+    if elected:
+        reassignment.resume(lambda partition, _: partition in elected)
+
+
+def _is_unserved(state: PartitionState, report: Report) -> bool:
+    """Whether a comparison of the replicas would end no leadership, or only one that the report disputes."""
+    return not state.eligibility.is_restored and state.leader in (NO_LEADER, report.disputed_leader)
+
+
+def _raise_epochs(core: ControllerCore, broker: int, wishes: list[EpochWish]) -> None:
+    """Elect the same leaders again, in the epochs that they ask for."""
+    context, by_partition = core.context, {TopicPartition(each.topic, each.partition): each for each in wishes}
+
+    def is_granted(partition: TopicPartition, state: PartitionState | None) -> bool:
+        wish = by_partition[partition]
+        if state is None or context.is_queued_for_deletion(partition.topic):
+            return False
+        return state.leader == broker and state.leader_epoch == wish.leader_epoch < wish.wanted
+
+    def elect(partition: TopicPartition, state: PartitionState) -> Election:
+        if not is_granted(partition, state):
+            return Election(None)
+        wanted = by_partition[partition].wanted
+        logger.warning("Raising the leader epoch of %s to %d, past the one in the remote store", partition, wanted)
+        return Election(replace(state, leader_epoch=wanted), tuple(sorted(context.online_replicas(partition))))
+
+    granted = [each for each in by_partition if is_granted(each, context.leadership.get(each))]
+    core.partitions.change(granted, PartitionStatus.ONLINE, one_by_one(elect))
+
+
+def _to_remove(
+    core: ControllerCore, partition: TopicPartition, state: PartitionState, broker: int, report: Report
+) -> list[PartitionReplica]:
+    if report.disputed_leader == state.leader:
+        logger.error(
+            "Deposing leader %d of %s: replica %d has committed records from offset %d on that the leader lacks",
+            state.leader, partition, broker, report.dispute_offset,
+        )  # fmt: skip
+        core.context.ballots.disputed.add(partition)
+        return [PartitionReplica(partition, state.leader)]
+    if report.lacks_only_copy and broker == state.leader:
+        return [PartitionReplica(partition, broker)]
+    if report.resigns and broker in state.isr:
+        logger.warning("Removing replica %d from the ISR of %s: it may have lost records", broker, partition)
+        return [PartitionReplica(partition, broker)]
+    return []
+
+
+def _remove_from_isr(core: ControllerCore, replicas: list[PartitionReplica]) -> None:
+    """As if each had restarted, except that a leader has no successor until the replicas have reported."""
+    context = core.context
+    led = [each.partition for each in replicas if context.leadership[each.partition].leader == each.replica]
+    core.partitions.change(led, PartitionStatus.OFFLINE)
+    core.replicas.change(replicas, ReplicaStatus.OFFLINE)
+    online = [each for each in replicas if context.is_replica_online(each.replica, each.partition)]
+    core.replicas.change(online, ReplicaStatus.ONLINE)

@@ -1,0 +1,1 @@
+"""ZooKeeper's client protocol: its numbers, its records and their bytes."""

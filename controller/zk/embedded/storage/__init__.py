@@ -1,0 +1,1 @@
+"""The files of the embedded ZooKeeper: its transaction log and its snapshots."""

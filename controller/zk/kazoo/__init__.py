@@ -1,0 +1,1 @@
+"""The ZooKeeper session of `zk/session.py`, built on the library kazoo."""

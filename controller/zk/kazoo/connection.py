@@ -1,0 +1,187 @@
+"""kazoo's connection loop, changed to fail over as ZooKeeper's Java client does.
+
+- A server gets its share of the session timeout to accept the session, not all of it. Opening a new session needs a
+  sync of the servers' disks, so that handshake gets twice the time after each timeout, up to the session timeout.
+- A server that sends nothing for two thirds of the session timeout is dropped, however much is sent to it.
+- A name that resolves slowly does not delay the other servers.
+- After a lost connection the other servers are tried first.
+- A server's refusal of an unknown request ends the connection, not the session.
+- Watches survive a reconnect, and those that missed a change fire.
+
+All of this runs on kazoo's connection thread. kazoo has no public hooks for it, so its version is capped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from kazoo.client import KazooClient
+from kazoo.exceptions import AuthFailedError, ConnectionDropped
+from kazoo.protocol import connection, serialization
+from kazoo.protocol.states import Callback
+from kazoo.retry import ForceRetryError
+
+from odradek.controller.zk.kazoo.handlers import Change
+from odradek.controller.zk.kazoo.outages import ServerNews
+from odradek.controller.zk.kazoo.resolver import Address as Address
+from odradek.controller.zk.kazoo.resolver import Resolver
+from odradek.controller.zk.kazoo.watches import Watches, WatchKind
+from odradek.controller.zk.ops import Code
+from odradek.timer.chance import SystemChance
+
+# Event type: the change that it reports, and the watches that it uses up.
+_EVENTS = {
+    connection.CREATED_EVENT: (Change.CREATED, (WatchKind.DATA, WatchKind.EXISTS)),
+    connection.CHANGED_EVENT: (Change.CHANGED, (WatchKind.DATA, WatchKind.EXISTS)),
+    connection.DELETED_EVENT: (Change.DELETED, tuple(WatchKind)),
+    connection.CHILD_EVENT: (Change.CHILDREN, (WatchKind.CHILDREN,)),
+}
+# Request type and result: the watch that the server has set, if the request asked for one.
+_WATCH_SET = {
+    (serialization.GetData.type, Code.OK): WatchKind.DATA,
+    (serialization.Exists.type, Code.OK): WatchKind.DATA,
+    (serialization.Exists.type, Code.NO_NODE): WatchKind.EXISTS,
+    (serialization.GetChildren2.type, Code.OK): WatchKind.CHILDREN,
+}
+_SET_WATCHES_XID = -8
+# A standalone server that is still loading its data accepts connections that it neither serves nor closes. Waiting the
+# whole session timeout on one would expire the session, so the first silent reconnect gets a third of it at most.
+_RECONNECT_SHARES = 3
+
+
+class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
+    """Replaces the connection of a client that has not started and whose handler is a `OneSessionThreads`."""
+
+    def __init__(
+        self,
+        client: KazooClient,
+        session_timeout_ms: int,
+        watches: Watches,
+        on_change: Callable[[Change, str], None],
+        on_connected: Callable[[], None],
+    ) -> None:
+        """`on_change` is called on the watch thread, instead of the watchers of requests. `on_connected` is called
+        when a connection is authenticated and has its watches; it must not block."""
+        original = client._connection
+        super().__init__(client, original.retry_sleeper, original.logger, original.sasl_options)
+        client._connection = self
+        self._session_timeout_ms: float = session_timeout_ms
+        self._watches = watches
+        self._on_change = on_change
+        self._on_connected = on_connected
+        self._server_count = len(client.hosts)
+        self._resolver = Resolver(client.hosts, original.logger)
+        self._min_shares = 1
+        self._last_server: Address = ("", "", 0)
+        self._established = False
+        self._login_worked = False
+        self._watches_zxid = 0
+
+    def limit_first_connect(self, timeout_ms: int) -> None:
+        """The caller waits only this long for a session, so the servers share this time if it is the shorter."""
+        self._session_timeout_ms = min(self._session_timeout_ms, timeout_ms)
+
+    @property
+    def timeout_ms(self) -> int:
+        """Once connected, this is the session timeout that the server has granted."""
+        return round(self._session_timeout_ms)
+
+    def _expand_client_hosts(self) -> list[Address]:
+        with self.handler.waiting_for_network():
+            addresses = self._resolver.addresses(must_stop=self.retry_sleeper.interrupt)
+        self._server_count = max(len(addresses), len(self.client.hosts))
+        host, ip, port = self._last_server
+        lot = SystemChance().randrange if self.client.randomize_hosts else lambda _: 0
+        return sorted(addresses, key=lambda it: (it[1:] == (ip, port), (it[0], it[2]) == (host, port), lot(1 << 30)))
+
+    def _connect_attempt(self, host: str, hostip: str, port: int, retry: Any) -> object:
+        self._established = False
+        status = super()._connect_attempt(host, hostip, port, retry)
+        if self._established and status is not connection.STOP_CONNECTING:
+            self._last_server = (host, hostip, port)
+            # Not advanced by a connection that ends before all watches are restored.
+            self._watches_zxid = self.client.last_zxid
+            raise ForceRetryError("start a new round of the servers")
+        return status
+
+    def _connect(self, host: str, hostip: str, port: int) -> tuple[float, float]:
+        self.handler.limit_silence(self._session_timeout_ms / max(self._server_count, self._min_shares))
+        try:
+            read_timeout_ms, connect_timeout_ms = super()._connect(host, hostip, port)
+        except self.handler.timeout_exception:
+            self._min_shares = 1  # the server may just be slow
+            raise
+        self._min_shares = _RECONNECT_SHARES
+        self._session_timeout_ms = read_timeout_ms * 3 / 2  # as negotiated
+        self.handler.limit_silence(read_timeout_ms)
+        self._restore_watches(read_timeout_ms / 1000)
+        self._established = True
+        self._on_connected()
+        return read_timeout_ms, connect_timeout_ms
+
+    def _invoke(self, timeout_s: float, request: Any, xid: int | None = None) -> Any:
+        """kazoo sends the requests of a handshake by this method."""
+        if not isinstance(request, serialization.Connect) or request.session_id:
+            return super()._invoke(timeout_s, request, xid)
+        news: ServerNews = self.handler.news
+        share_ms = self._session_timeout_ms / self._server_count
+        limit_ms = min(share_ms * 2 ** min(news.handshake_timeouts, self._server_count), self._session_timeout_ms)
+        self.handler.limit_silence(limit_ms)
+        try:
+            response = super()._invoke(limit_ms / 1000, request, xid)
+        except self.handler.timeout_exception:
+            news.handshake_timed_out(limit_ms)
+            raise
+        if not self.retry_sleeper.interrupt():  # otherwise it came too late for the caller, who tries again
+            news.session_opened()
+        return response
+
+    def _authenticate_with_sasl(self, host: str, timeout: float) -> None:
+        """kazoo takes a connection that ends during the login for wrong credentials, and abandons the session. If they
+        worked the last time, an election is the likelier cause."""
+        worked_before, self._login_worked = self._login_worked, False
+        try:
+            super()._authenticate_with_sasl(host, timeout)
+        except AuthFailedError as error:
+            if worked_before and isinstance(error.__cause__, ConnectionDropped):
+                raise error.__cause__ from None
+            raise
+        self._login_worked = True
+
+    def _restore_watches(self, timeout_s: float) -> None:
+        for request in self._watches.requests(self._watches_zxid):
+            result = self.handler.async_result()
+            self._submit(request, timeout_s, _SET_WATCHES_XID)
+            self.client._pending.append((request, result, _SET_WATCHES_XID))
+            while not result.ready():
+                self._read_socket(timeout_s)
+            if not result.successful():
+                raise ConnectionDropped(f"the server did not restore the watches: {result.exception!r}")
+
+    def _read_socket(self, read_timeout: float) -> object:
+        """It reads all that a server sends in a session, also the responses to pings."""
+        result = super()._read_socket(read_timeout)
+        self.handler.news.heard()
+        return result
+
+    def _read_response(self, header: Any, buffer: bytes, offset: int) -> object:
+        pending = self.client._pending
+        if header.err == Code.UNIMPLEMENTED:
+            # A server sends this ahead of earlier responses, for which kazoo would end the session, and disconnects.
+            pending.rotate(-[xid for _, _, xid in pending].index(header.xid))
+            super()._read_response(header, buffer, offset)
+            raise ConnectionDropped("the server does not implement a request")
+        request, result, xid = pending[0]
+        kind = _WATCH_SET.get((request.type, header.err))
+        if kind is not None and request.watcher:
+            self._watches.add(request.path, kind)
+            pending[0] = (type(request)(request.path, None), result, xid)  # or kazoo would keep it too, for ever
+        return super()._read_response(header, buffer, offset)
+
+    def _read_watch_event(self, buffer: bytes, offset: int) -> None:
+        event, _ = serialization.Watch.deserialize(buffer, offset)
+        if event.type in _EVENTS:
+            change, kinds = _EVENTS[event.type]
+            if self._watches.remove(event.path, *kinds):
+                self.handler.dispatch_callback(Callback("watch", self._on_change, (change, event.path)))

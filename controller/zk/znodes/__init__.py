@@ -1,0 +1,1 @@
+"""The znodes of a cluster: their paths, their JSON, and typed operations on each kind."""

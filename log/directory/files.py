@@ -1,0 +1,128 @@
+"""The files of a log directory: its lock, its checkpoints, its clean-shutdown marker, and its partitions."""
+
+from __future__ import annotations
+
+import json
+import logging
+
+from odradek.log.directory.processes import PROCESSES
+from odradek.log.directory.stored_offsets import StoredOffsets
+from odradek.log.errors import LogError
+from odradek.log.files.checkpoint import (
+    HIGH_WATERMARK_CHECKPOINT,
+    LOG_START_OFFSET_CHECKPOINT,
+    RECOVERY_POINT_CHECKPOINT,
+    OffsetCheckpoint,
+    fsync_directory,
+)
+from odradek.log.files.handles import unlink_if_exists
+from odradek.log.files.names import CLEAN_SHUTDOWN_FILE, LOCK_FILE
+from odradek.platform.disk import full_sync, watched_close
+from odradek.platform.files import fcntl, os
+
+logger = logging.getLogger("log.management.log_dir")
+
+EMBEDDED_ZOOKEEPER = "embedded-zookeeper"
+"""Where a container keeps the data of its own ZooKeeper: the log directory may be the root of its only volume."""
+LOST_AND_FOUND = "lost+found"
+"""A file system keeps this directory at its top, and only root can read it."""
+SKIPPED_DIRECTORIES = ("remote-log-index-cache", EMBEDDED_ZOOKEEPER, PROCESSES, LOST_AND_FOUND)
+
+
+class LogDirLockedError(LogError):
+    """Another process holds the log directory; the broker must not start."""
+
+
+class DirectoryFiles:
+    """Everything of a log directory that is not a partition's. Methods raise `OSError` when the disk fails."""
+
+    def __init__(self, path: str) -> None:
+        self.path = path
+        self.recovery_points = OffsetCheckpoint(os.path.join(path, RECOVERY_POINT_CHECKPOINT), path)
+        self.log_start_offsets = OffsetCheckpoint(os.path.join(path, LOG_START_OFFSET_CHECKPOINT), path)
+        self.high_watermarks = OffsetCheckpoint(os.path.join(path, HIGH_WATERMARK_CHECKPOINT), path)
+        self.stored_recovery_points = StoredOffsets(self.recovery_points)
+        self.stored_log_starts = StoredOffsets(self.log_start_offsets)
+        self.had_clean_shutdown = False
+        self.loading_finished = False
+        self.was_locked = False
+        """Whether this broker has ever taken the directory's lock."""
+        self._lock_fd = -1
+
+    def prepare(self) -> None:
+        """Create the directory if it is missing, and the checkpoint files as empty ones."""
+        if not os.path.isdir(self.path):
+            logger.info("log directory %s does not exist: creating it", self.path)
+            os.makedirs(self.path)
+            fsync_directory(os.path.dirname(self.path) or "/")
+        os.listdir(self.path)
+        for checkpoint in (self.recovery_points, self.log_start_offsets, self.high_watermarks):
+            checkpoint.create_if_absent()
+
+    # ---- lock
+
+    @property
+    def is_locked(self) -> bool:
+        return self._lock_fd >= 0
+
+    def lock(self) -> None:
+        """Take the directory's lock, as the JVM does: a POSIX record lock on the whole `.lock` file.
+
+        Raises `LogDirLockedError` if another process has it.
+        """
+        fd = os.open(os.path.join(self.path, LOCK_FILE), os.O_RDWR | os.O_CREAT, 0o644)
+        try:
+            fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError as error:
+            os.close(fd)
+            raise LogDirLockedError(
+                f"cannot lock {os.path.join(self.path, LOCK_FILE)}: another broker is using this log directory "
+                f"({error.strerror})"
+            ) from error
+        self._lock_fd, self.was_locked = fd, True
+
+    def unlock(self, *, remove: bool = True) -> None:
+        """Give the lock back."""
+        fd, self._lock_fd = self._lock_fd, -1
+        if fd < 0:
+            return
+        try:
+            if remove:
+                unlink_if_exists(os.path.join(self.path, LOCK_FILE))
+        finally:
+            # Closing any descriptor of the file drops a POSIX lock.
+            watched_close(fd)
+
+    # ---- clean-shutdown marker
+
+    def take_clean_shutdown_marker(self) -> bool:
+        """Whether the last stop was clean. The marker is deleted: from now on it would be a lie."""
+        self.had_clean_shutdown = unlink_if_exists(os.path.join(self.path, CLEAN_SHUTDOWN_FILE))
+        if self.had_clean_shutdown:
+            fsync_directory(self.path)
+        return self.had_clean_shutdown
+
+    def write_clean_shutdown_marker(self) -> None:
+        """The last thing written at a clean stop; vouches for everything in the directory."""
+        path = os.path.join(self.path, CLEAN_SHUTDOWN_FILE)
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+        try:
+            os.write(fd, json.dumps({"version": 0, "brokerEpoch": -1}, separators=(",", ":")).encode())
+            full_sync(fd)
+        finally:
+            os.close(fd)
+        fsync_directory(self.path)
+
+    # ---- partition directories
+
+    def partition_directories(self) -> list[str]:
+        """Paths of the sub-directories that should be partitions."""
+        return [
+            entry.path
+            for entry in sorted(os.scandir(self.path), key=lambda entry: entry.name)
+            if entry.is_dir() and not _skipped(entry.name)
+        ]
+
+
+def _skipped(name: str) -> bool:
+    return name in SKIPPED_DIRECTORIES or name.startswith("__cluster_metadata-")

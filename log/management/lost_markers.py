@@ -1,0 +1,140 @@
+"""Markers for the transactions whose own were among offsets that are given up, and markers that lost their records.
+
+Without one, a transaction would hold the last stable offset back for ever, or take the outcome of its producer's next.
+The transaction index tells which were aborted. If that is damaged too, they all count as aborted.
+
+Each run of lost offsets ends with an empty batch. It tells the gap from compaction, on every copy, and takes readers
+and followers to the end of a log that ends there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import takewhile
+
+from odradek.log.cleaner.survivors import empty_batch
+from odradek.log.errors import CorruptRecordError
+from odradek.log.integrity.segment_check import SegmentCheck
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.producer_replay import load_producers, producers_before, stored_producers
+from odradek.log.producers.state import ProducerStateEntry
+from odradek.log.records.batch import NO_LEADER_EPOCH, NO_TIMESTAMP, RecordBatch
+from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, build_end_txn_marker, marker_of
+from odradek.log.segments.file_records import parse_batch
+
+Batch = RecordBatch | LegacyBatch
+
+
+def with_lost_markers(
+    log: PartitionLog,
+    check: SegmentCheck,
+    lost: Sequence[range],
+    kept: Callable[[], Iterable[Batch]],
+    *,
+    is_compacted: bool,
+) -> Iterator[Batch]:
+    """The batches that the checked segment keeps, and the new markers between them. Raises `OSError`."""
+    outcomes = _Outcomes(log, check, kept())
+    producers, ahead = producers_before(log, check.base_offset, is_compacted=is_compacted), list(lost)
+
+    def markers_below(offset: int) -> Iterator[RecordBatch]:
+        while ahead and ahead[0].start < offset:
+            for marker in outcomes.markers_in(ahead.pop(0), producers.entries()):
+                load_producers(producers, (marker,))
+                yield marker
+
+    for batch in kept():
+        yield from markers_below(batch.last_offset)
+        if isinstance(batch, RecordBatch):
+            load_producers(producers, (batch,))
+        yield batch
+    yield from markers_below(check.expected.offsets.stop)
+
+
+def outlived_aborts(log: PartitionLog, end: int, batches: Iterable[Batch]) -> dict[int, int]:
+    """The first offsets, by producer, of the transactions in `batches` that the log aborts from `end` on, unindexed.
+
+    Its cleaner has removed their records, and with them the index entries that would hide another copy's from readers.
+    Raises `OSError`.
+    """
+    opened: dict[int, int] = {}
+    for batch in batches:
+        if isinstance(batch, RecordBatch) and batch.is_control:
+            opened.pop(batch.producer_id, None)
+        elif isinstance(batch, RecordBatch) and batch.is_transactional:
+            opened.setdefault(batch.producer_id, batch.base_offset)
+    found = {}
+    with suppress(CorruptRecordError):  # the damage may hide another marker
+        for segment in takewhile(lambda each: opened and not each.broken, log.local.segments.from_floor(end)):
+            for batch in (parse_batch(data) for _, data in segment.records.batches()):
+                batch.ensure_valid()
+                if isinstance(batch, RecordBatch) and batch.is_control and batch.producer_id in opened:
+                    first, marker = opened.pop(batch.producer_id), marker_of(batch)
+                    if marker and marker[0].control_type is ControlType.ABORT and batch.delete_horizon_ms is not None:
+                        found[batch.producer_id] = first
+    return found
+
+
+class _Outcomes:
+    """What the rest of the log knows about the transactions of a segment."""
+
+    def __init__(self, log: PartitionLog, check: SegmentCheck, batches: Iterable[Batch]) -> None:
+        self._log = log
+        self._knows_aborts = all(each.undecided_from < 0 for each in check.damage)
+        with log.lock:
+            later = [*(stored_producers(log, check.expected.offsets.stop) or ()), *log.producers.entries()]
+            self._outlasting = {(each.producer_id, each.current_txn_first_offset) for each in later}
+        self._markers: dict[int, list[tuple[int, ControlType]]] = {}
+        for batch in batches:
+            if isinstance(batch, RecordBatch) and batch.is_control and (found := marker_of(batch)) is not None:
+                self._markers.setdefault(batch.producer_id, []).append((batch.base_offset, found[0].control_type))
+
+    def markers_in(self, lost: range, producers: Iterable[ProducerStateEntry]) -> list[RecordBatch]:
+        """And the empty batches. `producers` are as before the lost offsets. Only an abort's offset is known."""
+        local, placed, unplaced = self._log.local, {}, []
+        for entry in producers:
+            if (first := entry.current_txn_first_offset) is None:
+                continue
+            aborts = local.collect_aborted(first, first + 1, local.segments.floor(lost.start))
+            abort = next((each for each in aborts if each.producer_id == entry.producer_id), None)
+            if abort is None and self._lacks_marker(entry, lost):
+                unplaced.append(entry)
+            elif abort is not None and abort.last_offset in lost:
+                placed[abort.last_offset] = entry, ControlType.ABORT
+        kind = ControlType.COMMIT if self._knows_aborts else ControlType.ABORT
+        free = (offset for offset in reversed(lost) if offset not in placed)
+        placed |= {offset: (entry, kind) for entry, offset in zip(unplaced, free, strict=False)}
+        batches = {offset: self._marker(offset, *placed[offset]) for offset in placed}
+        run_ends = (end - 1 for end in (*placed, lost.stop) if end - 1 in lost and end - 1 not in placed)
+        batches |= {offset: self._empty_batch(offset) for offset in run_ends}
+        return [batches[offset] for offset in sorted(batches)]
+
+    def _lacks_marker(self, entry: ProducerStateEntry, lost: range) -> bool:
+        """For a transaction that is not known to be aborted. A later commit serves it as well as its own."""
+        if (entry.producer_id, entry.current_txn_first_offset) in self._outlasting:
+            return False
+        later = (kind for offset, kind in self._markers.get(entry.producer_id, ()) if offset >= lost.stop)
+        return not (self._knows_aborts and next(later, None) is ControlType.COMMIT)
+
+    def _marker(self, offset: int, entry: ProducerStateEntry, kind: ControlType) -> RecordBatch:
+        return RecordBatch(
+            build_end_txn_marker(
+                entry.producer_id,
+                entry.producer_epoch,
+                EndTxnMarker(kind, max(0, entry.coordinator_epoch)),
+                entry.last_timestamp,
+                base_offset=offset,
+                partition_leader_epoch=self._epoch_at(offset),
+            )
+        )
+
+    def _empty_batch(self, offset: int) -> RecordBatch:
+        builder = BatchBuilder(base_offset=offset, partition_leader_epoch=self._epoch_at(offset))
+        builder.append(NO_TIMESTAMP, None, None)
+        return RecordBatch(empty_batch(RecordBatch(builder.build())))
+
+    def _epoch_at(self, offset: int) -> int:
+        epoch = self._log.leader_epoch_cache.epoch_at(offset)
+        return NO_LEADER_EPOCH if epoch is None else epoch

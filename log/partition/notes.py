@@ -1,0 +1,44 @@
+"""What a broker has noted about a log in this run. Lock-free: each is replaced as a whole."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from odradek.log.segments.salvaged import committed_in
+
+
+@dataclass(slots=True)
+class CatchUp:
+    """A follower's way to its leader's high watermark. It outlasts a change of leader."""
+
+    until: int
+    """That high watermark, as last told."""
+    is_copy: bool
+    """The log was empty when it began."""
+    is_stale: bool = False
+    """The log has not been written to for as long as tombstones are retained."""
+    asked_epoch: int = -1
+    """The leader epoch in which the leader was asked what it has removed."""
+    unknown_below: int = 0
+    """From its answer."""
+
+
+@dataclass(slots=True)
+class LogNotes:
+    as_loaded: tuple[int, int, int] | None = None
+    """Its end offset, size and fingerprint before retention and the cleaner began; until they have been compared."""
+    catch_up: CatchUp | None = None
+    has_history_mark: bool = False
+    """Whether the directory has the file of `_history_mark.py`."""
+    has_set_aside: bool = False
+    """Whether the directory may have `.salvaged` files."""
+    awaits_return: bool = False
+    """Whether some of those have yet to be compared with the log, which may get their records back."""
+    committed_aside: int = 0
+    """The committed offsets in those files when they were last listed."""
+
+    def count_set_aside(self, names: Collection[str]) -> None:
+        """Under the log's `files_lock`, with the names of all its `.salvaged` files."""
+        self.has_set_aside = self.has_set_aside or bool(names)
+        self.committed_aside = sum(map(committed_in, names))

@@ -1,0 +1,166 @@
+"""The values that the checks of a leader's append take and return."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any, NamedTuple
+
+from odradek.log.config import LogConfig
+from odradek.log.errors import LogError
+from odradek.log.records.batch import CREATE_TIME, LOG_APPEND_TIME, NO_TIMESTAMP, Buffer, RecordBatch
+from odradek.log.records.budget import TooCostlyError
+from odradek.log.records.traits import CONTROL, NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REBUILT, REFUSED, TRANSACTIONAL
+
+
+class AppendOrigin(Enum):
+    """Who hands in the records; decides which checks apply."""
+
+    CLIENT = "client"
+    COORDINATOR = "coordinator"
+    REPLICATION = "replication"
+
+
+class Conversion(NamedTuple):
+    """What an append had to do beyond checking records where they lie."""
+
+    records: int
+    """Written anew, in another format or codec."""
+    time_ns: int
+    """Spent on that."""
+    memory_bytes: int
+    """Taken for decompressed and for rebuilt records."""
+
+
+@dataclass(slots=True)
+class ValidatedRecords:
+    """Records ready to be written.
+
+    `records` are the bytes: the caller's buffer, changed in place, or a new one if `rebuilt`. `batch` is the header of
+    the one batch in them. `max_timestamp` belongs to the batch; `offset_of_max_timestamp` is its last offset.
+    `log_append_time` is -1 unless the topic uses LogAppendTime. `conversion`: None where nothing was decompressed.
+    """
+
+    records: memoryview
+    batch: RecordBatch
+    source_codec: int
+    log_append_time: int
+    rebuilt: bool
+    conversion: Conversion | None = None
+
+    @property
+    def first_offset(self) -> int:
+        return self.batch.base_offset
+
+    @property
+    def last_offset(self) -> int:
+        return self.batch.last_offset
+
+    @property
+    def max_timestamp(self) -> int:
+        return self.batch.max_timestamp
+
+    @property
+    def offset_of_max_timestamp(self) -> int:
+        return self.batch.last_offset
+
+    @property
+    def record_count(self) -> int:
+        return self.batch.record_count
+
+
+@dataclass(slots=True)
+class UpConverted:
+    """Records to be rebuilt, `sent`, with the batch that `validate_for_leader` has made of them under `config`.
+
+    It is appended in their place, so that the work is done before the log's lock and need not be the broker's own.
+    """
+
+    sent: Buffer
+    config: LogConfig
+    batch: bytearray
+    source_codec: int
+    conversion: Conversion
+
+    def __len__(self) -> int:
+        """Bytes as sent, which is what meters count."""
+        return len(self.sent)
+
+    def numbered(self, next_offset: int, leader_epoch: int, now_ms: int) -> ValidatedRecords:
+        """With what only the moment of the append tells."""
+        checked = as_checked(self.batch, Rebuilt(self.source_codec, len(self), self.conversion))
+        batch = checked.stamped(now_ms)
+        batch.assign(next_offset, leader_epoch)
+        append_ms = now_ms if checked.traits & NEEDS_APPEND_TIME else NO_TIMESTAMP
+        return ValidatedRecords(batch.view, batch, self.source_codec, append_ms, True, self.conversion)
+
+
+class Rebuilt(NamedTuple):
+    """What was sent in place of a batch, and the work of building that."""
+
+    source_codec: int
+    sent_bytes: int
+    conversion: Conversion
+
+
+class CheckedBatch(NamedTuple):
+    """What a scan returns and the log writes: a batch of format 2 that lacks only its offsets and leader epoch."""
+
+    data: Any
+    traits: int
+    last_offset_delta: int
+    max_timestamp: int
+    """The largest timestamp of its records."""
+    producer_id: int
+    producer_epoch: int
+    base_sequence: int
+    memory_bytes: int
+    """Taken for decompressed and for rebuilt records."""
+    min_timestamp: int
+    detail: Rebuilt | Exception | None
+    """With the traits REBUILT and REFUSED."""
+
+    @property
+    def sent_bytes(self) -> int:
+        return self.detail.sent_bytes if isinstance(self.detail, Rebuilt) else len(self.data)
+
+    @property
+    def conversion(self) -> Conversion | None:
+        if isinstance(self.detail, Rebuilt):
+            return self.detail.conversion
+        return Conversion(0, 0, self.memory_bytes) if self.memory_bytes else None
+
+    def stamped(self, now_ms: int) -> RecordBatch:
+        """The batch with its final timestamp, in a writable buffer: `data` itself or a copy."""
+        data = self.data
+        batch = RecordBatch(bytearray(data) if memoryview(data).readonly else data)
+        if self.traits & NEEDS_APPEND_TIME:
+            batch.set_max_timestamp(LOG_APPEND_TIME, now_ms)
+        elif self.traits & NEEDS_CREATE_TIME:
+            batch.set_max_timestamp(CREATE_TIME, self.max_timestamp)
+        return batch
+
+
+def as_checked(data: bytearray, rebuilt: Rebuilt) -> CheckedBatch:
+    """A batch that was built for a topic. One of type LogAppendTime gets its time again when it is appended."""
+    batch = RecordBatch(data)
+    traits = batch.attributes & (TRANSACTIONAL | CONTROL) | REBUILT
+    if batch.timestamp_type == LOG_APPEND_TIME:
+        traits |= NEEDS_APPEND_TIME
+    return CheckedBatch(
+        data, traits, batch.last_offset_delta, batch.max_timestamp, batch.producer_id, batch.producer_epoch,
+        batch.base_sequence, rebuilt.conversion.memory_bytes, batch.max_timestamp, rebuilt,
+    )  # fmt: skip
+
+
+def refused(records: Buffer | UpConverted, error: Exception) -> CheckedBatch:
+    """Records that have failed a check. They still go to their partition, whose own errors come first."""
+    if isinstance(error, LogError | TooCostlyError):  # any other is logged with its traceback
+        drop_frames(error)
+    return CheckedBatch(records, REFUSED, 0, 0, 0, 0, 0, 0, 0, error)
+
+
+def drop_frames(error: Exception) -> None:
+    """For an error that is kept as an outcome. Its frames and those of its causes refer to it in turn, and that cycle
+    would keep all requests of the turn until a garbage collection."""
+    error.__traceback__ = error.__context__ = error.__cause__ = None

@@ -1,0 +1,1 @@
+"""The checks of batches that a leader or a follower appends."""

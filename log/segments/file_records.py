@@ -1,0 +1,301 @@
+"""The `.log` file of one segment: appending bytes, walking batches, handing out ranges.
+
+Nothing here decodes a record. Batches are walked by the fields that every format has at the same place: offset at 0,
+size at 8, magic at 16; and, from magic 2 on, the last offset delta at 23.
+"""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+from collections.abc import Callable, Iterator
+from struct import Struct
+from typing import ClassVar, NamedTuple
+
+from odradek.log.errors import CorruptRecordError
+from odradek.log.files.file_range import LogFileRange, MemoryRange, OpenFile
+from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exists
+from odradek.log.files.open_file_bound import OpenFileBound, open_within
+from odradek.log.files.read_errors import read_at
+from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
+from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.segments.header_checks import FIELDS, check_batches
+from odradek.platform import IS_WINDOWS
+from odradek.platform.disk import full_sync, watched, watched_read
+from odradek.platform.files import os
+from odradek.timer.traced_lock import TracedLock
+
+LOG_OVERHEAD = 12
+HEADER_TO_MAGIC = 17
+MIN_RECORD_SIZE = 14
+MAX_FILE_SIZE = 0x7FFFFFFF
+_SCAN_BYTES = 8192
+_READ_BYTES = 1 << 20
+_BELOW_ANY_OFFSET = -(1 << 64)
+
+_INT = Struct(">i")
+_Range = Callable[["FileRecords", int, int], LogFileRange | MemoryRange]
+
+
+class BatchPosition(NamedTuple):
+    """Where a batch lies: its first field (base offset; in magic 0 and 1 the last offset), position and whole size."""
+
+    offset: int
+    last_offset: int
+    position: int
+    size: int
+
+
+class FileRecords(MovableFile):
+    """Batches back to back in a file of logical length `size`.
+
+    The file may be longer than `size` (preallocated). Appends, truncation and flushing are the log's, under its lock;
+    ranges and walks may be asked for from any thread. The file opens on first use and closes within `bound`.
+    """
+
+    __slots__ = ("_bound", "_file", "dirty", "size", "unused")
+
+    def __init__(
+        self,
+        path: str,
+        *,
+        create: bool = False,
+        preallocate: int = 0,
+        bound: OpenFileBound | None = None,
+    ) -> None:
+        self.path = path
+        self._lock = TracedLock()
+        self._file: OpenFile | None = None
+        self._bound = bound
+        # Whether something was written that no fsync has covered. What lies there at a start is known to be durable,
+        # or is recovered and marked.
+        self.dirty = create
+        # Whether nothing was ever written to it, nor to one in its place.
+        self.unused = create
+        if create:
+            # Not kept open: most logs that are made together, by the thousand, are not written to soon.
+            file = OpenFile(open_within(bound, self, path, os.O_RDWR | os.O_CREAT))
+            self.size = watched(os.fstat, file.fd).st_size
+            self.unused = self.size == 0
+            if preallocate and self.size == 0:
+                watched(os.ftruncate, file.fd, preallocate)
+        else:
+            self.size = watched(os.stat, path).st_size
+        if self.size > MAX_FILE_SIZE:
+            raise CorruptRecordError(f"{path} has {self.size} bytes; a segment has at most {MAX_FILE_SIZE} bytes")
+
+    # ---- writing
+
+    def append(self, records: bytes | bytearray | memoryview) -> int:
+        """Write `records` at the end and return the position where they start.
+
+        Raises `OSError`; then the file's logical size is as before.
+        """
+        file = self._file or self._open()
+        self.dirty = True
+        self.unused = False
+        position = self.size
+        end = position + len(records)
+        if end > MAX_FILE_SIZE:
+            raise OSError(
+                f"{len(records)} bytes do not fit into {self.path}, which has {position} bytes; the limit is "
+                f"{MAX_FILE_SIZE} bytes"
+            )
+        pwrite_fully(file.fd, records, position)
+        self.dirty = True  # again: a sync may have begun before the write
+        self.size = end
+        return position
+
+    def undo_append(self, size: int) -> None:
+        """Forget what was appended behind `size`, after a failure; the disk may be beyond help, so never raises."""
+        self.size = size
+        with contextlib.suppress(OSError):
+            watched(os.truncate, self.path, size)
+
+    def truncate(self, size: int) -> int:
+        """Cut the file to `size` bytes; returns the bytes cut. Raises `ValueError` if `size` is beyond the end."""
+        if not 0 <= size <= self.size:
+            raise ValueError(f"cannot truncate {self.path} of {self.size} bytes to {size}")
+        cut = self.size - size
+        if size < watched(os.stat, self.path).st_size:
+            self.dirty = True
+            file = self.open()
+            watched(os.ftruncate, file.fd, size)
+        self.size = size
+        return cut
+
+    def trim(self) -> None:
+        """Cut the preallocated tail."""
+        file = self.open()
+        if watched(os.fstat, file.fd).st_size > self.size:
+            self.dirty = True
+            watched(os.ftruncate, file.fd, self.size)
+
+    def flush(self) -> bool:
+        """fsync, if there is need to; returns whether there was."""
+        if not self.dirty:
+            return False
+        file = self.open()  # Held: another thread may let go of it.
+        # Before the sync: an append beside it makes the file dirty again.
+        self.dirty = False
+        try:
+            full_sync(file.fd)
+        except OSError:
+            self.dirty = True
+            raise
+        return True
+
+    # ---- reading
+
+    def range(self, position: int, size: int) -> LogFileRange:
+        """A range of the file, which stays open until it is released. Raises `OSError`."""
+        return LogFileRange(self.open(), position, size)
+
+    def _copy(self, position: int, size: int) -> MemoryRange:
+        file = self.open()
+        return MemoryRange([(memoryview(read_at(file.fd, size, position)), None)])
+
+    for_response: ClassVar[_Range] = _copy if IS_WINDOWS else range
+    """A client decides for how long a response is kept, and on Windows an open file keeps its topic from being deleted.
+    So there the range is read at once."""
+
+    def find(self, target: int, start: int = 0) -> BatchPosition | None:
+        """The first batch at or behind position `start` whose last offset is >= `target`."""
+        return next(self._walk(target, start, self.size, _SCAN_BYTES), None)
+
+    def batch_at(self, position: int) -> BatchPosition | None:
+        """The batch that starts at `position`, None at the end."""
+        return next(self.walk(position, scan_bytes=64), None)
+
+    def walk(self, start: int = 0, end: int | None = None, *, scan_bytes: int = _SCAN_BYTES) -> Iterator[BatchPosition]:
+        """Positions of the whole batches in [start, end), reading only headers.
+
+        Ends silently at an incomplete batch. Raises `CorruptRecordError` if a size field is impossible.
+        """
+        return self._walk(_BELOW_ANY_OFFSET, start, self.size if end is None else end, scan_bytes)
+
+    def _walk(self, target: int, position: int, end: int, scan_bytes: int) -> Iterator[BatchPosition]:
+        """`walk` without the batches that end below the offset `target`."""
+        file = self.open()
+        while end - position > HEADER_TO_MAGIC:
+            chunk = read_at(file.fd, min(scan_bytes, end - position), position, FIELDS.size)
+            at, limit = 0, len(chunk) - FIELDS.size
+            if limit < 0:
+                if len(chunk) <= HEADER_TO_MAGIC or chunk[MAGIC_OFFSET] >= 2:
+                    return
+                chunk, limit = chunk.ljust(FIELDS.size, b"\0"), 0  # a message of an old format can be shorter
+            while at <= limit:
+                offset, length, _, magic, delta = FIELDS.unpack_from(chunk, at)
+                if length < MIN_RECORD_SIZE:
+                    raise CorruptRecordError(f"invalid size field {length} at position {position + at} of {self.path}")
+                size = length + LOG_OVERHEAD
+                last = offset + delta if magic >= 2 else offset
+                if last >= target:
+                    if position + at + size > end:
+                        return
+                    yield BatchPosition(offset, last, position + at, size)
+                at += size
+            position += at
+
+    def check_order(
+        self,
+        start: int,
+        until: int,
+        end: int,
+        offsets: builtins.range,
+        stop: int,
+        epoch_at: Callable[[int], int | None] | None = None,
+    ) -> tuple[int, bool]:
+        """Check the headers from position `start` to the first at or behind `until`, or to `end`, where a batch ends.
+
+        The batches must be in order, end within `offsets`, and have the leader epochs that `epoch_at` says. The walk
+        ends early at a batch that reaches the offset `stop`. Returns where it ended, and whether offsets were missing
+        after the first batch. Raises `CorruptRecordError`.
+        """
+        walked = check_batches(self.open(), range(start, end), offsets, stop, epoch_at, until, checksums=False)
+        return walked.position, walked.has_gap
+
+    def batches(
+        self, start: int = 0, end: int | None = None, *, read_bytes: int = _READ_BYTES
+    ) -> Iterator[tuple[int, memoryview]]:
+        """(position, bytes) of the whole batches in [start, end), read ahead in chunks.
+
+        Ends silently at an incomplete batch. Raises `CorruptRecordError` if a size field is impossible.
+        """
+        file = self.open()
+        if end is None:
+            end = self.size
+        position = start
+        chunk_start, chunk = start, memoryview(b"")
+        while end - position > HEADER_TO_MAGIC:
+            at = position - chunk_start
+            need = HEADER_TO_MAGIC
+            if at + need <= len(chunk):
+                length = _INT.unpack_from(chunk, at + 8)[0]
+                if length < MIN_RECORD_SIZE:
+                    raise CorruptRecordError(f"invalid size field {length} at position {position} of {self.path}")
+                need = length + LOG_OVERHEAD
+                if position + need > end:
+                    return
+                if at + need <= len(chunk):
+                    yield position, chunk[at : at + need]
+                    position += need
+                    continue
+            chunk = memoryview(read_at(file.fd, min(max(read_bytes, need), end - position), position, need))
+            chunk_start = position
+            if len(chunk) < need:
+                return
+
+    # ---- life
+
+    def open(self) -> OpenFile:
+        """The open file; opens it if need be."""
+        file = self._file
+        return file if file is not None else self._open()
+
+    def _open(self) -> OpenFile:
+        with self._lock:
+            file = self._file
+            if file is None:
+                file = self._file = OpenFile(open_within(self._bound, self, self.path, os.O_RDWR))
+        if self._bound is not None:
+            self._bound.add(self)
+        return file
+
+    def reopen(self) -> None:
+        """Use the file that has the name now. One that was deleted while it is open is written again."""
+        old = self._file
+        is_lost = not watched(os.path.exists, self.path)
+        file = OpenFile(open_within(self._bound, self, self.path, os.O_RDWR | os.O_CREAT))
+        if is_lost and old is not None:
+            for position in range(0, self.size, _READ_BYTES):
+                pwrite_fully(file.fd, watched_read(os.pread, old.fd, _READ_BYTES, position), position)
+            full_sync(file.fd)
+        self.close()
+
+    def close_idle(self) -> bool:
+        # Lock-free: whoever uses the file has taken a reference of its own, in one step.
+        file, self._file = self._file, None
+        if file is not None and self._bound is not None:
+            self._bound.in_flight.add(file)
+        return True
+
+    def close(self) -> None:
+        """Let go of the file. Ranges that are out keep it open."""
+        self.close_idle()
+        if self._bound is not None:
+            self._bound.forget(self)
+
+    def delete(self) -> None:
+        self.close()
+        unlink_if_exists(self.path)
+
+
+def parse_batch(data: memoryview) -> RecordBatch | LegacyBatch:
+    """The header of the batch that `data` is, of any format. Raises `CorruptRecordError` on an unknown magic."""
+    magic = data[MAGIC_OFFSET]
+    if magic == 2:
+        return RecordBatch(data)
+    if magic < 2:
+        return LegacyBatch(data)
+    raise CorruptRecordError(f"unknown record format: magic {magic}")

@@ -1,0 +1,109 @@
+"""A broker's connection to another broker, which `close` interrupts at every step from the name lookup to the response.
+
+The constructor does no I/O, so the owner can store the connection where other threads find it before anything blocks.
+The first request opens it on a separate thread, because nothing wakes a call to a resolver, a KDC or a token endpoint.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import threading
+from typing import TYPE_CHECKING, Any, Final
+
+from odradek.network.client.connection import Connection, ConnectionFailed, RequestTimedOut
+from odradek.timer.aside import run_aside
+
+if TYPE_CHECKING:
+    from odradek.network.client.connection import Dial
+    from odradek.network.protocol.message import Request
+
+MAX_ABANDONED: Final = 4
+"""While this many closed connections to one address still have a thread, further ones fail at once."""
+
+Openings = set["PeerConnection"]
+"""The connections of one owner that are being opened. It is lock-free: each use is a single operation of the set."""
+
+
+class PeerConnection(Connection):
+    """One thread at a time sends requests. The first request raises what the constructor of `Connection` would."""
+
+    def __init__(self, *arguments: Any, openings: Openings | None = None, **named: Any) -> None:
+        super().__init__(*arguments, **named)
+        self._openings = set() if openings is None else openings
+        self._changed = threading.Condition()
+        self._is_started = self._is_open = False
+        self._failure: Exception | None = None
+        self._duplicate: socket.socket | None = None
+
+    def _begin(self, dial: Dial) -> None:
+        self._dial = dial
+
+    def call(self, message: Request, version: int, timeout_ms: int | None = None) -> Any:
+        """`timeout_ms` also limits the wait for the opening, which then continues for the next request."""
+        if not self._is_open:
+            self._await_open(timeout_ms)
+        return super().call(message, version, timeout_ms)
+
+    def send_request(self, message: Request, version: int, *, answered: bool = True) -> int:
+        if not self._is_open:
+            self._await_open(None)
+        return super().send_request(message, version, answered=answered)
+
+    def close(self) -> None:
+        with self._changed:
+            if self._is_open:
+                super().close()
+                return
+            self._closed = True
+            if self._duplicate is not None:
+                with contextlib.suppress(OSError):
+                    self._duplicate.shutdown(socket.SHUT_RDWR)
+            self._changed.notify_all()
+
+    def _await_open(self, timeout_ms: int | None) -> None:
+        where = f"{self.host}:{self.port}"
+        with self._changed:
+            if not (self._is_started or self._closed):
+                abandoned = [(each.host, each.port) for each in self._openings.copy() if each.closed]
+                if abandoned.count((self.host, self.port)) >= MAX_ABANDONED:
+                    self._closed = True
+                    raise ConnectionFailed(f"cannot connect to {where}: earlier name lookups or logins still hang")
+                run_aside(f"connect-{where}", self._open)
+                self._openings.add(self)
+                self._is_started = True
+            while not self._is_open:
+                if self._closed:
+                    raise self._failure or ConnectionFailed(f"connection to {where} was closed")
+                if not self._clock.wait(self._changed, timeout_ms):
+                    raise RequestTimedOut(f"the connection to {where} was not established in time")
+
+    def _open(self) -> None:
+        failure = None
+        try:
+            self._socket, self._session = self._dial(self._track)
+        except Exception as error:
+            failure = error
+        with self._changed:
+            self._openings.discard(self)
+            self._untrack()
+            if failure is not None:
+                self._failure, self._closed = failure, True
+            elif self._closed:
+                self._socket.close()
+            else:
+                self._is_open = True
+            self._changed.notify_all()
+
+    def _track(self, sock: socket.socket) -> None:
+        """Keeps a duplicate for `close` to shut down, because TLS takes the descriptor away from `sock`."""
+        with self._changed:
+            self._untrack()
+            if self._closed:
+                raise ConnectionAbortedError("the connection was closed")
+            self._duplicate = sock.dup()
+
+    def _untrack(self) -> None:
+        duplicate, self._duplicate = self._duplicate, None
+        if duplicate is not None:
+            duplicate.close()

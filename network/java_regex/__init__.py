@@ -1,1 +1,0 @@
-"""Regular expressions with Java's syntax and semantics, for patterns in configurations and Spark options."""

@@ -1,0 +1,1 @@
+"""Accepted connections: their state, their transports, and the responses that they are owed."""

@@ -1,0 +1,113 @@
+"""The state of one accepted connection, owned by its processor's thread."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from io import BytesIO
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from odradek.network.protocol.api import ApiKey
+from odradek.network.server.connections.flow import Flow
+from odradek.network.server.connections.outbox import Outbox
+
+if TYPE_CHECKING:
+    from odradek.network.protocol.api import ApiSpec
+    from odradek.network.protocol.file_range import FileRange
+    from odradek.network.server.connections.authenticator import Authenticator
+    from odradek.network.server.connections.transport import Transport
+    from odradek.network.server.event_loop import Timer
+    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.requests.request import Request
+
+_ARRIVED_BYTES: Final = 8 << 20
+"""More than a socket's receive buffer holds by default. It ends the reading of a peer that keeps sending."""
+
+
+class KnownHeader(NamedTuple):
+    """The header of a connection's last grouped request; the next is nearly always equal but for its correlation id."""
+
+    key_and_version: int
+    """The first four bytes, as an int32."""
+    tail: bytes
+    """The bytes after the correlation id."""
+    api_key: int
+    api_version: int
+    client_id: str
+    spec: ApiSpec
+    body_offset: int
+    group: list[Request]
+
+
+class ServerConnection:
+    """Buffers, progress and pending output of a connection. Only its processor touches it."""
+
+    __slots__ = (
+        "address",
+        "ahead",
+        "ahead_at",
+        "authenticator",
+        "body",
+        "body_pooled",
+        "buffers_input",
+        "closed",
+        "fd",
+        "filled",
+        "flow",
+        "has_input",
+        "info",
+        "is_lent",
+        "last_active_ns",
+        "last_header",
+        "outbox",
+        "reading",
+        "recv_into",
+        "rest",
+        "send",
+        "throttle",
+        "transport",
+        "warming",
+        "writing",
+    )
+
+    def __init__(self, info: ConnectionInfo, transport: Transport, address: str, now_ns: int) -> None:
+        self.info = info
+        self.transport = transport
+        self.buffers_input = transport.buffers_input
+        self.has_input = transport.pending
+        self.recv_into = transport.recv_into
+        self.send = transport.send
+        self.fd = transport.fileno()
+        self.address = address
+        self.authenticator: Authenticator | None = None
+        self.flow = Flow()
+        self.last_active_ns = info.opened_ns = now_ns
+        # Input: bytes that came together with an earlier request, the first few bytes of a frame, or a part of a body.
+        self.ahead: memoryview | None = None
+        self.ahead_at = 0
+        self.rest = b""
+        self.body: memoryview | None = None
+        self.body_pooled = 0
+        self.filled = 0
+        self.last_header: KnownHeader | None = None
+        # Output.
+        self.outbox = Outbox()
+        self.warming: FileRange | None = None
+        self.is_lent = False  # a thread that has lost the baton still uses the outbox and the socket
+        # Service.
+        self.throttle: Timer | None = None
+        self.reading = False  # registered with the loop
+        self.writing = False
+        self.closed = False
+
+    @property
+    def is_of_follower(self) -> bool:
+        return self.info.patience_ms is not None and self.info.api_key == ApiKey.FETCH
+
+    def end_input(self) -> None:
+        """The broker ends the input after the bytes that have arrived. `info.is_closing` tells that from a hang-up."""
+        arrived, piece = BytesIO(), memoryview(bytearray(64 << 10))
+        with suppress(OSError):
+            while arrived.tell() < _ARRIVED_BYTES and (count := self.recv_into(piece)):
+                arrived.write(piece[:count])
+        arrived.seek(0)
+        self.recv_into, self.buffers_input, self.has_input = arrived.readinto, True, lambda: True

@@ -1,0 +1,260 @@
+"""A request as the network layer hands it to handlers, and how it is answered."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.file_range import release_message
+from odradek.network.protocol.header import RequestHeader, encode_response_parts
+
+if TYPE_CHECKING:
+    from odradek.network.protocol.api import ApiSpec
+    from odradek.network.server.limits.memory_pool import MemoryPool
+    from odradek.network.server.requests.connection_info import ConnectionInfo
+
+logger = logging.getLogger("network.server.request")
+
+# Kinds of answer, as the responder sees them.
+SEND: Final = 0
+NO_OP: Final = 1
+CLOSE_CONNECTION: Final = 2
+START_THROTTLING: Final = 3
+RESUME: Final = 4
+STEP: Final = 5
+AGAIN: Final = 6
+CLOSE_LATER: Final = 7
+READ_ON: Final = 8
+
+_API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
+_DROPPED: Final = memoryview(b"")
+
+
+class Conversion(Protocol):
+    """Work on the records of a partition that their format or codec asked for; the log has such figures."""
+
+    @property
+    def time_ns(self) -> int: ...
+
+    @property
+    def memory_bytes(self) -> int: ...
+
+
+class Responder(Protocol):
+    """Takes the answers to requests of some connections, from any thread; `ResponseWriter` is one."""
+
+    now_ns: Callable[[], int]
+    """The monotonic clock."""
+    successors: Any
+    """See `_successors`."""
+
+    def respond(self, request: Request, kind: int, payload: Any) -> None:
+        """SEND: the payload is the encoded parts. START_THROTTLING: milliseconds. RESUME: a function."""
+        ...
+
+    def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
+        """Answer requests of one group with whole encoded frames, all of which carry `error_codes`."""
+        ...
+
+    def is_gone(self, request: Request) -> bool:
+        """Whether its connection is closed, by the peer too, so that an answer would reach nobody. One that has only
+        ended its half, and still reads, counts as gone: nobody can tell."""
+        ...
+
+
+class Request:
+    """One request: its header, its undecoded body, and the times at which it passed each station.
+
+    It is ended by exactly one of `respond` and `close_connection`, from any thread; `start_throttle` may precede it.
+    `link` is the responder's: the connection that waits for the answer.
+
+    Times are monotonic nanoseconds, 0 until the station is reached: `received_ns` (read in full), `dequeued_ns`
+    (taken by a handler), `local_done_ns` (handler returned), `response_ready_ns` (the handler has answered),
+    `response_dequeued_ns` (taken by the processor). `throttle_time_ms` is the quota delay, for metrics.
+    """
+
+    __slots__ = (
+        "_message",
+        "_outline",
+        "_pool",
+        "body_offset",
+        "connection",
+        "conversion",
+        "dequeued_ns",
+        "error_codes",
+        "frame",
+        "handler",
+        "header",
+        "held",
+        "is_ahead",
+        "link",
+        "local_done_ns",
+        "metric_names",
+        "pooled",
+        "received_ns",
+        "responder",
+        "response_dequeued_ns",
+        "response_ready_ns",
+        "size",
+        "spec",
+        "throttle_time_ms",
+    )
+
+    _outline: Callable[[], Any]
+
+    def __init__(
+        self,
+        header: RequestHeader,
+        spec: ApiSpec,
+        frame: bytes | memoryview,
+        body_offset: int,
+        connection: ConnectionInfo,
+        responder: Responder,
+        link: Any,
+        received_ns: int,
+    ) -> None:
+        self.header = header
+        self.spec = spec
+        self.frame = frame
+        self.body_offset = body_offset
+        self._message: Any = None
+        self.connection = connection
+        self.responder = responder
+        self.link = link
+        self._pool: MemoryPool | None = None
+        self.pooled = 0
+        """Bytes that the body occupies in the memory pool."""
+        self.size = len(frame)
+        self.received_ns = received_ns
+        self.dequeued_ns = 0
+        self.local_done_ns = 0
+        self.response_ready_ns = 0
+        self.response_dequeued_ns = 0
+        self.throttle_time_ms = 0
+        self.metric_names: tuple[str, ...] = (spec.name,)
+        """What it counts as; a handler may know better than the API's name."""
+        self.error_codes: Sequence[int] = ()
+        """Those of the answer, NONE included; for metrics."""
+        self.conversion: tuple[int, int] | None = None
+        """Nanoseconds and bytes of memory that conversions of records took, if there were any; for metrics."""
+        self.handler: Callable[[Request], None] | None = None
+        """If it is set, `dispatch_again` leads here instead of to the server's handler."""
+        self.held: Any = None
+        """The broker keeps its notes on a request here from one dispatch to the next."""
+        self.is_ahead = False
+        """It has started while earlier requests of its connection were unanswered."""
+
+    @property
+    def body(self) -> memoryview:
+        """The bytes after the header; empty once the buffer has been given back."""
+        return memoryview(self.frame)[self.body_offset :]
+
+    @property
+    def message(self) -> Any:
+        """The decoded request, decoded at the first call. Raises `ProtocolError`."""
+        message = self._message
+        if message is None:
+            if self.frame is _DROPPED:
+                return self._outline()
+            # Bytes after the message are ignored, as Kafka does: librdkafka sends some after its Metadata request.
+            message, _ = self.spec.request.decode_from(self.frame, self.body_offset, self.header.api_version)
+            self._message = message
+        return message
+
+    def hold(self, pool: MemoryPool | None, size: int) -> None:
+        """The body occupies `size` bytes of `pool` until `release_buffer`."""
+        self._pool, self.pooled = pool, size
+
+    def release_buffer(self) -> None:
+        """Give the body's bytes back to the memory pool. Idempotent; called when the handler has returned, so what a
+        handler keeps for later must not lean on the body's bytes."""
+        pooled, pool = self.pooled, self._pool
+        if pooled and pool is not None:
+            self.pooled = 0
+            pool.release(pooled)
+
+    def drop_body(self, outline: Callable[[], Any]) -> None:
+        """Free the bytes of a request that has taken effect. From now on, `message` is what `outline` returns."""
+        self._outline, self.frame, self._message = outline, _DROPPED, None
+
+    def converted(self, conversion: Conversion | None) -> None:
+        """Add what was done to the records of one partition."""
+        if conversion is not None:
+            time_ns, memory = self.conversion or (0, 0)
+            self.conversion = time_ns + conversion.time_ns, memory + conversion.memory_bytes
+
+    @property
+    def is_gone(self) -> bool:
+        """See `Responder.is_gone`. An answer is due all the same, but need not cost anything."""
+        return self.responder.is_gone(self)
+
+    # ---- answers
+
+    def respond(self, response: Any | None) -> None:
+        """Answer on the connection; None means that nothing goes on the wire (Produce with acks=0).
+
+        The response is encoded on the calling thread. One that cannot be encoded closes the connection.
+        """
+        responder = self.responder
+        self.response_ready_ns = responder.now_ns()
+        if response is None:
+            responder.respond(self, NO_OP, None)
+            return
+        self.error_codes = self.spec.error_codes(response)
+        header = self.header
+        if header.api_key == _API_VERSIONS and (
+            not self.spec.serves(header.api_version) or ErrorCode.UNSUPPORTED_VERSION in self.error_codes
+        ):
+            # A version that we do not serve is answered in the first one.
+            header = RequestHeader(header.api_key, 0, header.correlation_id)
+        try:
+            parts = encode_response_parts(header, response)
+        except Exception:
+            logger.exception("cannot encode the response to %r; closing %s", self.header, self.connection.id)
+            release_message(response)
+            responder.respond(self, CLOSE_CONNECTION, None)
+            return
+        responder.respond(self, SEND, parts)
+
+    def close_connection(self, unsent: Any | None = None) -> None:
+        """End the connection instead of answering; the errors in `unsent`, the answer that is not sent, count."""
+        if unsent is not None:
+            self.error_codes = self.spec.error_codes(unsent)
+        self.response_ready_ns = self.responder.now_ns()
+        self.responder.respond(self, CLOSE_CONNECTION, None)
+
+    def close_later(self, delay_ms: int) -> None:
+        """Serve what arrives within this time, and then close the connection. This must precede the response."""
+        self.connection.is_closing = True
+        self.responder.respond(self, CLOSE_LATER, delay_ms)
+
+    def read_on(self, depth: int, release: Callable[[], None]) -> None:
+        """It has taken effect, so the next request of its API may start once fewer than `depth` are unanswered.
+
+        `release` is called once, when its response has left the connection's queue or is dropped.
+        """
+        self.responder.respond(self, READ_ON, (depth, release))
+
+    def start_throttle(self, throttle_time_ms: int) -> None:
+        """Stop reading from the connection for this time, counted from now; the response itself is not delayed."""
+        self.throttle_time_ms = throttle_time_ms
+        self.responder.respond(self, START_THROTTLING, throttle_time_ms)
+
+    def resume_on_loop(self, work: Callable[[], None]) -> None:
+        """Continue with the request on its processor's thread, unless that has stopped. `work` must not block."""
+        self.responder.respond(self, RESUME, work)
+
+    def continue_in_turn(self, work: Callable[[], None]) -> None:
+        """For a group handler: do `work` before the turn ends, on another thread if a disk stops this one."""
+        self.responder.respond(self, STEP, work)
+
+    def dispatch_again(self) -> None:
+        """Have the request served as if it had just been read and had no group."""
+        self.local_done_ns = 0
+        self.responder.respond(self, AGAIN, None)
+
+    def __repr__(self) -> str:
+        return f"Request({self.header!r}, {self.size} bytes, {self.connection.id})"

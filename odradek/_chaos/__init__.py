@@ -1,1 +1,0 @@
-"""`pytest --kafka-chaos`, in pytest's process. The brokers' part is `odradek.dev._faults`."""

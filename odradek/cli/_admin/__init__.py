@@ -1,1 +1,0 @@
-"""The commands that administer a cluster: its health, features, topics, configs, users and transactions."""

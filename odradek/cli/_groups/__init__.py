@@ -1,1 +1,0 @@
-"""``odradek groups``: consumer groups, share groups and their offsets."""

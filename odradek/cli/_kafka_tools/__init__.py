@@ -1,1 +1,0 @@
-"""Kafka's shell tools in the container image, translated onto the commands of `odradek`."""

@@ -1,1 +1,0 @@
-"""The commands that write and read records: ``produce``, ``consume`` and ``bench``."""

@@ -1,0 +1,1 @@
+"""The commands that manage topics, groups, configs, transactions, users and access control lists."""

@@ -1,0 +1,270 @@
+"""``odradek configs``: the configuration of topics, brokers, groups and client metrics, and the quotas of clients."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import click
+
+from odradek.broker.admin.configs import (
+    BROKER_RESOURCE,
+    CLIENT_METRICS_RESOURCE,
+    GROUP_RESOURCE,
+    LOGGER_RESOURCE,
+    TOPIC_RESOURCE,
+)
+from odradek.cli.admin.config_changes import HIDDEN, Value, change, configs_of, quotas_of
+from odradek.cli.admin.config_completion import complete_assignment, complete_key
+from odradek.cli.admin.config_entities import Entity, chosen, entity_options
+from odradek.cli.admin.machine_configs import changes_by_process, warn_of_siblings
+from odradek.cli.connection.client import bootstrap_option, cluster, instead_of_brokers
+from odradek.cli.terminal.config_texts import add_config, config_value, key_value, properties
+from odradek.cli.terminal.output import line, listing, say
+from odradek.cli.terminal.table import escaped
+from odradek.client.errors import CommandError
+from odradek.client.placement.machines import machine_of
+from odradek.client.refusals import check_code
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
+from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
+from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+
+dry_run_option = click.option(
+    "--dry-run", is_flag=True, help="Validate the change on the broker and show it, without applying it."
+)
+
+
+@click.group("configs")
+def command() -> None:
+    """Show and change configuration while the cluster runs."""
+
+
+@command.command("describe")
+@entity_options
+@bootstrap_option
+@click.option("--all", "every", is_flag=True, help="Also show static and default values, not only dynamic overrides.")
+def describe_(bootstrap_server: str, every: bool, **choice: Any) -> None:
+    """Show the configuration of an entity, or of all entities of a type if no name is given."""
+    entity = chosen(choice)
+    with cluster(bootstrap_server) as client:
+        found = quotas_of(client, entity) if entity.has_quotas else _described(client, entity)
+    shown = {
+        name: values if every or entity.kind.resource == LOGGER_RESOURCE else [each for each in values if each.own]
+        for name, values in found.items()
+    }
+    facts = [_facts(name, value) for name, values in shown.items() for value in values]
+    listing(facts, lambda: _print(shown))
+
+
+def _described(client: ClusterClient, entity: Entity) -> dict[str, list[Value]]:
+    names = [entity.name] if entity.name is not None else _all_names(client, entity)
+    if entity.is_machine:
+        names = list(map(str, machine_of(client, int(names[0])).brokers))
+    return {str(_named(entity, name)): configs_of(client, entity, name) for name in names}
+
+
+def _named(entity: Entity, name: str) -> str:
+    if name:
+        return f"{entity.kind.singular} {name}"
+    return f"the default of {entity.kind.name}"
+
+
+def _all_names(client: ClusterClient, entity: Entity) -> list[str]:
+    kind = entity.kind
+    if kind.resource == TOPIC_RESOURCE:
+        return sorted(client.metadata().topics)
+    if kind.resource in (BROKER_RESOURCE, LOGGER_RESOURCE):
+        brokers = [str(each) for each in sorted(client.brokers())]
+        return [*brokers, ""] if kind.resource == BROKER_RESOURCE else brokers
+    if kind.resource == GROUP_RESOURCE:
+        listed = [client.call_broker(each, ListGroupsRequest()).groups for each in client.brokers()]
+        return sorted({group.group_id for groups in listed for group in groups} | _configured_groups(client))
+    if kind.resource == CLIENT_METRICS_RESOURCE:
+        subscriptions = client.call_any(ListClientMetricsResourcesRequest())
+        check_code(subscriptions.error_code, None, f"{entity}")
+        return sorted(each.name for each in subscriptions.client_metrics_resources)
+    raise CommandError(f"specify the name of the {kind.singular} with --entity-name", exit_code=2)
+
+
+def _configured_groups(client: ClusterClient) -> set[str]:
+    """A group is often configured before it exists. Brokers without the features of Kafka 4 cannot list those."""
+    try:
+        response = client.call_any(ListClientMetricsResourcesRequest(), max_version=1)
+    except UnsupportedVersion:
+        return set()
+    return {each.name for each in response.client_metrics_resources if each.resource_type == GROUP_RESOURCE}
+
+
+def _facts(entity: str, value: Value) -> dict[str, object]:
+    return {
+        "entity": entity,
+        "key": value.key,
+        "value": value.shown,
+        "source": value.source,
+        "read_only": value.read_only,
+        "sensitive": value.sensitive,
+        "without_it": value.below,
+    }
+
+
+def _print(found: Mapping[str, list[Value]]) -> None:
+    for name, values in found.items():
+        if not values:
+            click.echo(escaped(f"No configs are set for {name}."))
+            continue
+        click.echo(escaped(f"{name}:"))
+        for value in values:
+            below = f", overrides {value.below}" if value.own and value.below is not None else ""
+            read_only = ", read-only" if value.read_only else ""
+            click.echo(escaped(f"  {value.key}={value.shown}  ({value.source}{below}{read_only})"))
+    if not found:
+        click.echo("No configs are set.")
+
+
+@command.command("set")
+@click.argument("pairs", nargs=-1, metavar="[KEY=VALUE]...", shell_complete=complete_assignment)
+@entity_options
+@bootstrap_option
+@click.option(
+    "--add-config",
+    "added",
+    multiple=True,
+    metavar="K=V,K=[V,V]",
+    help="Configs to set, separated by commas, as in kafka-configs.",
+)
+@click.option(
+    "--add-config-file",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Read the configs to set from a file of KEY=VALUE lines.",
+)
+@dry_run_option
+def set_(
+    pairs: tuple[str, ...],
+    bootstrap_server: str,
+    added: tuple[str, ...],
+    add_config_file: Path | None,
+    dry_run: bool,
+    **choice: Any,
+) -> None:
+    """Set configs or quotas of one entity, and show what changes."""
+    wanted: dict[str, str] = {}
+    if add_config_file is not None:
+        wanted.update(properties(add_config_file))
+    for text in added:
+        wanted.update(add_config(text))
+    wanted.update(key_value(text) for text in pairs)
+    if not wanted:
+        raise CommandError("nothing to set: specify KEY=VALUE, --add-config or --add-config-file", exit_code=2)
+    _change(bootstrap_server, chosen(choice), {key: config_value(key, text) for key, text in wanted.items()}, dry_run)
+
+
+@command.command("delete")
+@click.argument("keys", nargs=-1, metavar="[KEY]...", shell_complete=complete_key)
+@entity_options
+@bootstrap_option
+@click.option(
+    "--delete-config",
+    "deleted",
+    multiple=True,
+    metavar="K,K",
+    help="Keys to delete, separated by commas, as in kafka-configs.",
+)
+@click.option(
+    "--zookeeper",
+    is_eager=True,
+    callback=instead_of_brokers,
+    metavar="HOST:PORT[/CHROOT]",
+    help="Delete a broker's configs directly in this ZooKeeper. Needs no running broker.",
+)
+@click.option(
+    "--zookeeper-dir",
+    is_eager=True,
+    callback=instead_of_brokers,
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="Like --zookeeper, for the data directory of an embedded ZooKeeper that is not running.",
+)
+@click.option(
+    "--zookeeper-config",
+    is_eager=True,
+    callback=instead_of_brokers,
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="A broker's server.properties, for the TLS and ACL settings of the connection to ZooKeeper.",
+)
+@dry_run_option
+def delete(
+    keys: tuple[str, ...],
+    bootstrap_server: str,
+    deleted: tuple[str, ...],
+    dry_run: bool,
+    zookeeper: str | None = None,
+    zookeeper_dir: Path | None = None,
+    zookeeper_config: Path | None = None,
+    **choice: Any,
+) -> None:
+    """Delete configs or quotas of one entity, and show the values that apply instead."""
+    wanted = [*keys, *(key.strip() for text in deleted for key in text.split(","))]
+    if not wanted or not all(wanted):
+        raise CommandError("nothing to delete: specify KEY or --delete-config", exit_code=2)
+    if (zookeeper, zookeeper_dir, zookeeper_config) == (None, None, None):
+        _change(bootstrap_server, chosen(choice), dict.fromkeys(wanted), dry_run)
+        return
+    from odradek.cli.admin.stored_configs import delete_stored  # the other commands need no ZooKeeper client
+
+    delete_stored(
+        chosen(choice),
+        wanted,
+        connect=zookeeper,
+        directory=zookeeper_dir,
+        config_file=zookeeper_config,
+        dry_run=dry_run,
+    )
+
+
+def _change(bootstrap_server: str, entity: Entity, wanted: dict[str, str | None], dry_run: bool) -> None:
+    if not entity.is_one:
+        raise CommandError(f"cannot change {entity} at once: specify one entity with --entity-name", exit_code=2)
+    with cluster(bootstrap_server) as client:
+        planned = changes_by_process(client, entity, wanted) if entity.is_machine else {entity: wanted}
+        before = {each: _before(client, each) for each in planned}
+        # A request that is wrong in one key or for one process shall change no other, on brokers of any kind.
+        for each, values in planned.items():
+            change(client, each, values, validate_only=True)
+        if not entity.is_machine:
+            warn_of_siblings(client, entity)
+        for each, values in planned.items():
+            if not dry_run:
+                change(client, each, values, validate_only=False)
+            changes = [_show_change(each, key, before[each].get(key), value, dry_run) for key, value in values.items()]
+            line(f"Nothing was changed in {each}." if dry_run or not any(changes) else f"Changed {each}.")
+
+
+def _before(client: ClusterClient, entity: Entity) -> dict[str, Value]:
+    if entity.has_quotas:
+        return {value.key: value for values in quotas_of(client, entity).values() for value in values}
+    return {value.key: value for value in configs_of(client, entity, entity.name or "")}
+
+
+def _show_change(entity: Entity, key: str, before: Value | None, value: str | None, dry_run: bool) -> bool:
+    """Whether it is one: `- key=old` and `+ key=new`; a line with a space in front where nothing changes."""
+    old = None if before is None else before.shown
+    new = value if value is not None else None if before is None else before.below if before.own else before.value
+    sensitive = before is not None and before.sensitive
+    if sensitive:
+        old, new = (HIDDEN if old is not None else None), (HIDDEN if value is not None else None)
+    own = before is not None and before.own
+    lines = []
+    same = old == new and not sensitive and own == (value is not None)
+    if same:
+        lines = [f"  {key}={new}" if new is not None else f"  {key} is not set"]
+    else:
+        if old is not None:
+            lines.append(f"- {key}={old}{'' if own else '  (not set here)'}")
+        if new is not None:
+            lines.append(f"+ {key}={new}{'' if value is not None else '  (not set here)'}")
+        elif own:
+            lines.append(f"+ {key} is reset to its default")
+    facts = {"entity": str(entity), "key": key, "before": old, "after": new, "applied": not dry_run}
+    say("\n".join(lines), **facts)
+    return not same

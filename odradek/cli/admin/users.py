@@ -1,0 +1,112 @@
+"""``odradek users``: who may log in by SCRAM. Passwords are salted here and never leave this process."""
+
+from __future__ import annotations
+
+from typing import BinaryIO
+
+import click
+
+from odradek.cli.connection.client import bootstrap_option, cluster
+from odradek.cli.terminal.output import rows, say
+from odradek.client.admin.users import new_password
+from odradek.client.errors import CommandError
+from odradek.client.refusals import check_code
+from odradek.network.inputs.text_files import MAX_BYTES, TextError, decode, marked_encoding
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.message import Request
+from odradek.network.protocol.messages.alter_user_scram_credentials import (
+    AlterUserScramCredentialsRequest,
+    ScramCredentialDeletion,
+)
+from odradek.network.protocol.messages.describe_user_scram_credentials import (
+    DescribeUserScramCredentialsRequest,
+    UserName,
+)
+from odradek.network.sasl.scram_credential import BY_CODE, MAX_ITERATIONS, MECHANISMS, MIN_ITERATIONS
+
+_mechanism = click.option(
+    "--mechanism",
+    type=click.Choice(list(MECHANISMS)),
+    default="SCRAM-SHA-512",
+    show_default=True,
+    help="The SCRAM mechanism.",
+)
+
+
+@click.group("users")
+def command() -> None:
+    """List, set and delete SCRAM users."""
+
+
+@command.command("list")
+@click.argument("users", nargs=-1, metavar="[USER]...")
+@bootstrap_option
+def list_(users: tuple[str, ...], bootstrap_server: str) -> None:
+    """Show users with their SCRAM mechanisms and iteration counts. Default: all users."""
+    request = DescribeUserScramCredentialsRequest(users=[UserName(name=user) for user in users] or None)
+    with cluster(bootstrap_server) as client:
+        answer = client.call_any(request)
+    check_code(answer.error_code, answer.error_message)
+    found = []
+    for result in answer.results:
+        check_code(result.error_code, result.error_message)
+        found += [(result.user, BY_CODE[info.mechanism].name, info.iterations) for info in result.credential_infos]
+    rows(("USER", "MECHANISM", "ITERATIONS"), found)
+
+
+@command.command("set")
+@click.argument("user")
+@bootstrap_option
+@_mechanism
+@click.option(
+    "--iterations",
+    type=click.IntRange(MIN_ITERATIONS, MAX_ITERATIONS),
+    default=MIN_ITERATIONS,
+    show_default=True,
+    help="Number of SCRAM hash iterations. More iterations make passwords harder to guess.",
+)
+@click.option(
+    "--password-file",
+    type=click.File("rb"),
+    help="Read the password from the first line of this file, or - for standard input. Default: prompt for it.",
+)
+def set_(user: str, bootstrap_server: str, mechanism: str, iterations: int, password_file: BinaryIO | None) -> None:
+    """Set or replace the password of USER."""
+    if password_file is None:
+        password = click.prompt("Password", hide_input=True, confirmation_prompt=True, err=True)
+    else:
+        password = _first_line(password_file)
+    if not password:
+        raise CommandError("the password is empty", exit_code=2)
+    change = new_password(user, mechanism, password, iterations)
+    _alter(bootstrap_server, AlterUserScramCredentialsRequest(upsertions=[change]))
+    say(f"Set the {mechanism} credential of user {user}.", user=user, mechanism=mechanism, set=True)
+
+
+@command.command("delete")
+@click.argument("user")
+@bootstrap_option
+@_mechanism
+def delete(user: str, bootstrap_server: str, mechanism: str) -> None:
+    """Delete the credential of USER for one mechanism."""
+    change = ScramCredentialDeletion(name=user, mechanism=MECHANISMS[mechanism].code)
+    _alter(bootstrap_server, AlterUserScramCredentialsRequest(deletions=[change]))
+    say(f"Deleted the {mechanism} credential of user {user}.", user=user, mechanism=mechanism, deleted=True)
+
+
+def _first_line(file: BinaryIO) -> str:
+    data = file.readline(MAX_BYTES)
+    if marked_encoding(data)[0] or b"\0" in data:
+        data += file.read(MAX_BYTES)  # in UTF-16 a line does not end at its newline byte
+    try:
+        return decode(data).partition("\n")[0]
+    except TextError as error:
+        raise CommandError(f"--password-file: {error}", exit_code=2) from None
+
+
+def _alter(bootstrap_server: str, request: Request) -> None:
+    with cluster(bootstrap_server) as client:
+        (result,) = client.call_controller(request).results
+    check_code(
+        result.error_code, f"user {result.user}: {result.error_message or ErrorCode.of(result.error_code).message}"
+    )

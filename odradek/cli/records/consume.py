@@ -1,0 +1,258 @@
+"""``odradek consume TOPIC...``: print records, alone or as a member of a consumer group."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import signal
+import sys
+from collections.abc import Iterator
+from itertools import combinations
+from typing import Any
+
+import click
+
+from odradek.cli.connection.client import bootstrap_option, cluster
+from odradek.cli.records.consuming.epoch_members import ConsumerMember
+from odradek.cli.records.consuming.formats import Fields, literal, parse_format
+from odradek.cli.records.consuming.member import GroupMember
+from odradek.cli.records.consuming.printer import Printer
+from odradek.cli.records.consuming.ranges import Range
+from odradek.cli.records.consuming.session import Session
+from odradek.cli.records.consuming.share_session import ShareSession
+from odradek.cli.records.consuming.subscription import Subscription
+from odradek.cli.records.schema_options import decoders, decoding_options
+from odradek.cli.records.undecodable import Lenient, lenient
+from odradek.cli.terminal.option_types import Milliseconds, Offset
+from odradek.cli.terminal.output import is_for_people, item_format, note, prefer, warn
+from odradek.cli.terminal.signals import Interrupts
+from odradek.client.batches import MAX_FETCH_VERSION, MAX_WAIT_MS, PARTITION_BYTES
+from odradek.client.errors import CommandError
+from odradek.client.groups.offsets import EARLIEST, LATEST
+from odradek.client.times import timestamp_ms
+from odradek.log.records.record import Record
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
+
+__all__ = ["EARLIEST", "LATEST", "MAX_FETCH_VERSION", "MAX_WAIT_MS", "PARTITION_BYTES", "Reader", "command"]
+
+_STARTS = ("from_beginning", "offset", "last", "since")
+_EXCLUSIVE = (
+    *combinations(_STARTS, 2),
+    *(("group", other) for other in ("partition", "last", "since")),
+    *(("format", other) for other in ("print_key", "print_offset")),
+)
+_SET_CONFIG = "set the group config {} with `odradek configs set --group`"
+_NOT_IN_SHARE_GROUPS = {
+    "from_beginning": _SET_CONFIG.format("share.auto.offset.reset=earliest"),
+    **{level: _SET_CONFIG.format(f"share.isolation.level={level}") for level in ("read_committed", "read_uncommitted")},
+    **dict.fromkeys(("exit_at_end", "until"), "use --timeout-ms or --max"),
+}
+
+
+@click.command("consume")
+@click.argument("topics", metavar="TOPIC...", nargs=-1, required=True)
+@bootstrap_option
+@click.option("--regex", "-r", is_flag=True, help="Each TOPIC is a regular expression for whole topic names.")
+@click.option("--partition", "-p", type=click.IntRange(0), help="Read only this partition.")
+@click.option("--group", "-g", "-G", help="Join this consumer group, start at its offsets, and commit what is printed.")
+@click.option(
+    "--group-protocol", type=click.Choice(["classic", "consumer", "share"]),
+    help="Join --group with the classic protocol, with the consumer protocol (KIP-848), or as a share group (KIP-932), "
+    "in which printed records are accepted. Default: classic.",
+)  # fmt: skip
+@click.option("--from-beginning", is_flag=True, help="Start at the earliest record instead of new ones.")
+@click.option("--offset", "-o", type=Offset(0, 2**63 - 1), help="Start at this offset of --partition.")
+@click.option(
+    "--last", type=click.IntRange(1, 2**63 - 1), metavar="N",
+    help="Start with the N newest records of all partitions together.",
+)  # fmt: skip
+@click.option(
+    "--since", metavar="TIME",
+    help="Start at this time: a duration before now (10m), ISO 8601 (UTC without a zone), or milliseconds since 1970.",
+)  # fmt: skip
+@click.option("--until", metavar="TIME", help="Stop before this time. Implies --exit-at-end.")
+@click.option(
+    "--exit-at-end", "-e", is_flag=True,
+    help="Exit after the records that exist now. The default start is then the earliest record.",
+)  # fmt: skip
+@click.option("--max", "-n", "maximum", type=click.IntRange(1), help="Exit after this many records.")
+@click.option("--timeout-ms", type=Milliseconds(1), help="Exit when no record has arrived for this long.")
+@click.option(
+    "--read-committed/--read-uncommitted", default=None,
+    help="Leave out aborted transactions and stop at an open one, or print all records. Default: --read-committed.",
+)  # fmt: skip
+@click.option(
+    "--format", "-f", metavar="FORMAT",
+    help="Print this for each record: %t topic, %p partition, %o offset, %T timestamp, %k key, %s value, "
+    "%K and %S their sizes, %h headers, \\n newline. Also %T{iso}, %s{hex} and %s{base64}.",
+)  # fmt: skip
+@click.option("--print-key", is_flag=True, help="Print KEY, the separator, VALUE.")
+@click.option("--key-separator", default="\t", help="The separator of --print-key. Default: a tab.")
+@click.option("--print-offset", is_flag=True, help="Print PARTITION:OFFSET before each record.")
+@click.option("--null-marker", default="null", show_default=True, help="The text for a null key or value.")
+@decoding_options
+@click.option(
+    "--on-decode-error", type=click.Choice(["fail", "skip", "raw"]),
+    help="For a record that cannot be decoded: exit, skip it, or print it undecoded. The last two warn. Default: fail.",
+)  # fmt: skip
+def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> None:
+    """Print the records of the topics, one on each line, until Ctrl-C or one of the options ends it.
+
+    The records of a partition are printed in order; those of different partitions are not. Keys and values go to a
+    pipe or file unchanged, and to a terminal with control characters escaped.
+    """
+    check_options(options)
+    printer = _printer(options, has_one_topic=len(set(topics)) == 1 and not options["regex"])
+    number = print_records(topics, bootstrap_server, options, printer)
+    if number is not None and number != signal.SIGINT:
+        sys.exit(128 + number)
+    maximum, has_end = options["maximum"], options["exit_at_end"] or options["until"] is not None
+    if maximum is not None and printer.count < maximum and not has_end and not printer.is_closed:
+        raise CommandError(f"received only {printer.count} of {counted(maximum, 'record')}")
+
+
+def print_records(
+    topics: tuple[str, ...], bootstrap_server: str, options: dict[str, Any], printer: Printer
+) -> int | None:
+    """Returns the number of the signal that ended it, if one did. Raises CommandError."""
+    clock = SystemClock()
+    wanted = _range(options, clock.wall_ms())
+    subscription = Subscription(topics, options["partition"], is_regex=options["regex"])
+    interrupts = Interrupts()
+    with interrupts.caught(), cluster(bootstrap_server) as client:
+        group, protocol, timeout_ms = options["group"], options["group_protocol"], options["timeout_ms"]
+        session: Session | ShareSession
+        if protocol == "share":
+            session = ShareSession(client, clock, subscription, warn, group, printer.room, timeout_ms)
+        else:
+            kind = ConsumerMember if protocol == "consumer" else GroupMember
+            member = None if group is None else kind(client, clock, group)
+            session = Session(client, clock, subscription, wanted, warn, member, timeout_ms)
+        with contextlib.closing(session), contextlib.suppress(KeyboardInterrupt):
+            session.start()
+            if wanted == Range(LATEST, isolation_level=wanted.isolation_level) and sys.stderr.isatty():
+                note(_waiting(group, protocol))
+            _print(session, printer, interrupts)
+    if printer.failure is not None:
+        raise printer.failure
+    return interrupts.number
+
+
+def _waiting(group: str | None, protocol: str | None) -> str:
+    if protocol == "share":
+        return "Waiting for the group's records; end with Ctrl-C."
+    if group is not None:
+        return "Reading from the group's offsets; without any, it waits at the end unless you add --from-beginning."
+    return "Waiting at the end for new records; add --from-beginning for the earlier ones, or end with Ctrl-C."
+
+
+def _print(session: Session | ShareSession, printer: Printer, interrupts: Interrupts) -> None:
+    for fetched in session.fetch(printer.wants_more):
+        with interrupts.deferred():  # so that exactly the printed records are committed
+            session.delivered(fetched.partition, printer.print(fetched))
+        if interrupts.number is not None or not printer.wants_more():
+            return
+
+
+def check_options(options: dict[str, Any]) -> None:
+    given = {name for name, value in options.items() if value is not None and value is not False}
+    if options["read_committed"] is False:
+        given.add("read_uncommitted")
+    if "offset" in given and ("partition" not in given or "from_beginning" in given):
+        raise CommandError("--offset requires --partition and cannot be combined with --from-beginning", exit_code=2)
+    for pair in _EXCLUSIVE:
+        if given.issuperset(pair):
+            raise CommandError("--{} cannot be combined with --{}".format(*pair).replace("_", "-"), exit_code=2)
+    if "group_protocol" in given and "group" not in given:
+        raise CommandError("--group-protocol requires --group", exit_code=2)
+    for name, advice in _NOT_IN_SHARE_GROUPS.items():
+        if options["group_protocol"] == "share" and name in given:
+            raise CommandError(f"--{name.replace('_', '-')} does not apply to a share group; {advice}", exit_code=2)
+    for name in ("group", "format"):
+        if options[name] == "":
+            raise CommandError(f"--{name} cannot be empty", exit_code=2)
+
+
+def _range(options: dict[str, Any], now_ms: int) -> Range:
+    since, until = (
+        None if options[name] is None else timestamp_ms(options[name], f"--{name}", now_ms)
+        for name in ("since", "until")
+    )
+    for name in ("since", "until"):
+        if re.fullmatch("[1-9][0-9]{0,10}", options[name] or ""):  # probably seconds, a year or a compact date
+            warn(f"--{name} {options[name]} is read as milliseconds since 1970; a date is written as 2026-01-31")
+    if since is not None and until is not None and since > until:
+        raise CommandError("--since is later than --until", exit_code=2)
+    if until is None and options["exit_at_end"]:
+        until = LATEST
+    if since is None:
+        since = EARLIEST if options["from_beginning"] or until is not None else LATEST
+    return Range(since, options["last"], options["offset"], until, int(options["read_committed"] is not False))
+
+
+def _printer(options: dict[str, Any], *, has_one_topic: bool) -> Printer:
+    out, text, maximum = sys.stdout.buffer, options["format"], options["maximum"]
+    fields = Fields(os.fsencode(options["null_marker"]), out.isatty(), *decoders())
+    undecoded = Fields(fields.null_marker, fields.is_terminal)
+    if options["on_decode_error"] is not None and fields == undecoded:
+        raise CommandError("--on-decode-error needs --schema-registry or --decode", exit_code=2)
+    if text is not None:
+        prefer(click.get_current_context(), "table")
+        if not is_for_people():
+            raise CommandError("--format cannot be combined with --json or --output", exit_code=2)
+    elif is_for_people():
+        offset = ("%p:%o\t" if has_one_topic else "%t-%p:%o\t") if options["print_offset"] else ""
+        key = "%k" + literal(options["key_separator"]) if options["print_key"] else ""
+        text = f"{offset}{key}%s\\n"
+    form = _form(text, fields)
+    if options["on_decode_error"] in ("skip", "raw"):
+        raw = _form(text, undecoded, undecoded=True) if options["on_decode_error"] == "raw" else None
+        form = lenient(form, raw, warn)
+    is_plain = text == "%s\\n" and fields == Fields(fields.null_marker)
+    return Printer(out, form, maximum, fields.null_marker if is_plain else None)
+
+
+def _form(text: str | None, fields: Fields, **marks: object) -> Lenient:
+    """Without a format string, each record is an object, with `marks` as further fields."""
+    if text is not None:
+        return parse_format(text, fields)
+    written = item_format(is_decoded=bool(fields.decode_key or fields.decode_value))
+    return lambda *record: written(fields.facts(*record) | marks).encode(errors="backslashreplace")
+
+
+class Reader:
+    """The records of one topic, for Python programs."""
+
+    def __init__(
+        self,
+        client: ClusterClient,
+        topic: str,
+        partition: int | None,
+        start: int,
+        read_committed: bool,
+        offset: int | None = None,
+    ) -> None:
+        """`start` is EARLIEST or LATEST, where no `offset` is given."""
+        wanted = Range(start, offset=offset, isolation_level=int(read_committed))
+        self._session = Session(client, SystemClock(), Subscription([topic], partition), wanted, warn)
+        self._session.start()
+        self._unread: Iterator[tuple[int, Record]] | None = None
+        self.at_end_of_batch = False
+
+    def records(self, timeout_ms: int | None) -> Iterator[tuple[int, Record]]:
+        """(partition, record) in order of each partition; ends when nothing came for ``timeout_ms``."""
+        self._session.idle_timeout_ms = timeout_ms
+        unread = self._unread = self._unread or self._read()  # a caller that stopped early continues where it was
+        while (found := next(unread, None)) is not None:
+            yield found
+        self._unread = None
+
+    def _read(self) -> Iterator[tuple[int, Record]]:
+        for fetched in self._session.fetch():
+            for batch in fetched.batches:
+                for record in fetched.records(batch):
+                    self.at_end_of_batch = record.offset == batch.last_offset
+                    yield fetched.partition.partition, record

@@ -1,0 +1,187 @@
+"""One run of a consumer: which partitions it reads, from where, and until when."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+
+from odradek.cli.records.consuming.epoch_members import ConsumerMember
+from odradek.cli.records.consuming.fetcher import Fetcher
+from odradek.cli.records.consuming.member import GroupMember
+from odradek.cli.records.consuming.ranges import OffsetFinder, Offsets, Range
+from odradek.cli.records.consuming.subscription import Leaders, Subscription
+from odradek.client.admin.open_transactions import LASTING_MS, stop_notice
+from odradek.client.batches import MAX_WAIT_MS, Fetched
+from odradek.client.errors import CommandError
+from odradek.client.groups.offsets import EARLIEST
+from odradek.dev.polling import wait_until
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.timer.clock import Clock
+
+METADATA_INTERVAL_MS = 5_000
+COMMIT_INTERVAL_MS = 1_000
+_POLL_MS = 200
+
+
+class Session:
+    """Reads the subscribed partitions, or with a `member` those that its group assigns. `start` it, then `close` it."""
+
+    def __init__(
+        self,
+        client: ClusterClient,
+        clock: Clock,
+        subscription: Subscription,
+        wanted: Range,
+        warn: Callable[[str], None],
+        member: GroupMember | ConsumerMember | None = None,
+        idle_timeout_ms: int | None = None,
+    ) -> None:
+        self._client = client
+        self._clock = clock
+        self._subscription = subscription
+        self._warn = warn
+        self._member = member
+        self.idle_timeout_ms = idle_timeout_ms
+        self._is_following = wanted.until is None
+        self._finder = OffsetFinder(client, clock, wanted)
+        self._fetcher = Fetcher(client, clock, wanted.isolation_level, min(MAX_WAIT_MS, idle_timeout_ms or MAX_WAIT_MS))
+        self._leaders: Leaders = {}
+        self._initial: set[TopicPartition] = set()
+        """The partitions that existed at the start. All records of a later one are new."""
+        self._delivered: Offsets = {}
+        """For each assigned partition, the offset after the last record that the caller has taken."""
+        self._committed: Offsets = {}
+        self._told: Offsets = {}
+        """The open transactions that were last warned of."""
+        self._missing_ms: dict[TopicPartition, int] = {}
+        """Since when the metadata lacks an assigned partition."""
+        self._refreshed_ms = self._committed_ms = self._active_ms = 0
+
+    def start(self) -> None:
+        """Raises CommandError and what the client raises, like the other methods."""
+        wait_until(self._refresh, self._clock, self._client.request_timeout_ms)
+        if not self._leaders:
+            text = f"no topic matches {', '.join(self._subscription.names)}"
+            if not self._is_following:
+                raise CommandError(f"{text}; `odradek topics list` shows the topics")
+            self._warn(f"{text} yet")
+        self._initial = set(self._leaders)
+        if self._member is None:
+            self._assign(self._leaders)
+
+    def fetch(self, is_wanted: Callable[[], bool] = lambda: True) -> Iterator[Fetched]:
+        """Until the stops are reached, the idle timeout has passed or `is_wanted()` is false."""
+        self._active_ms = self._clock.monotonic_ms()
+        while is_wanted():
+            self._maintain()
+            if not (self._is_following or self._fetcher.positions):
+                self._warn_of(self._finder.open_transactions)
+                return
+            for found in self._fetcher.poll(_POLL_MS):
+                yield found
+                if found.batches:
+                    self._active_ms = self._clock.monotonic_ms()
+            idle_ms = self._clock.monotonic_ms() - self._active_ms
+            if self.idle_timeout_ms is not None and idle_ms >= self.idle_timeout_ms and self._fetcher.is_caught_up:
+                self._warn_of(self._finder.open_transactions | self._fetcher.open_transactions(0))
+                return
+            self._warn_of(self._fetcher.open_transactions(LASTING_MS))
+
+    def _warn_of(self, transactions: Offsets) -> None:
+        if new := dict(transactions.items() - self._told.items()):
+            self._warn(stop_notice(new, "--read-uncommitted"))
+            self._told |= new
+
+    def delivered(self, partition: TopicPartition, offset: int) -> None:
+        """The records before `offset` have been written, so the offset may be committed."""
+        self._delivered[partition] = offset
+
+    def close(self) -> None:
+        """Commit and leave the group."""
+        self._fetcher.close()
+        if self._member is not None:
+            try:
+                if not self._commit(self._member):
+                    raise CommandError(self._commit_failure(self._member))
+            finally:
+                self._member.leave()
+
+    def _maintain(self) -> None:
+        now, member = self._clock.monotonic_ms(), self._member
+        interval_ms = _POLL_MS if self._fetcher.needs_leaders else METADATA_INTERVAL_MS
+        if now - self._refreshed_ms >= interval_ms or self._fetcher.out_of_range:
+            self._follow_metadata()
+        self._restart({each: f"no longer has offset {at}" for each, at in self._fetcher.out_of_range.items()})
+        if member is not None and (member.must_rejoin or now - self._committed_ms >= COMMIT_INTERVAL_MS):
+            is_committed = self._commit(member)
+            if not is_committed:
+                self._warn(self._commit_failure(member))
+            if not is_committed or member.must_rejoin:
+                self._rejoin(member)
+
+    def _refresh(self) -> bool:
+        ids = dict(self._subscription.topic_ids)
+        leaders = self._subscription.leaders(self._client)
+        self._refreshed_ms = self._clock.monotonic_ms()
+        if leaders is None:
+            return False
+        self._leaders = leaders
+        self._fetcher.route(leaders, self._subscription.topic_ids)
+        recreated = {name for name, known in ids.items() if self._subscription.topic_ids[name] != known}
+        self._initial = {each for each in self._initial if each.topic not in recreated}
+        self._unassign([each for each in self._delivered if each.topic in recreated and each not in leaders])
+        self._restart({each: "was deleted and created again" for each in self._delivered if each.topic in recreated})
+        return True
+
+    def _follow_metadata(self) -> None:
+        self._refresh()
+        # Brokers learn of a new partition one after another, so one response without it does not mean that it is gone.
+        now = self._refreshed_ms
+        self._missing_ms = {each: self._missing_ms.get(each, now) for each in self._delivered.keys() - self._leaders}
+        self._unassign([each for each, since in self._missing_ms.items() if now - since >= METADATA_INTERVAL_MS])
+        if self._member is not None:
+            self._member.check(partition.topic for partition in self._leaders)
+        elif self._is_following:
+            self._assign(self._leaders.keys() - self._delivered.keys())
+
+    def _restart(self, reasons: dict[TopicPartition, str]) -> None:
+        starts = self._finder.at(reasons, EARLIEST)
+        for partition, reason in reasons.items():
+            self._warn(f"{partition} {reason}; continuing at offset {starts[partition]}")
+            self._committed.pop(partition, None)
+        self._fetcher.assign(starts, self._finder.stops(reasons))
+        self._delivered.update(starts)
+
+    def _rejoin(self, member: GroupMember | ConsumerMember) -> None:
+        self._unassign(list(self._delivered))
+        partitions = member.join(partition.topic for partition in self._leaders)
+        self._refresh()  # the group's leader may have seen more partitions
+        self._committed = member.committed(partitions)
+        self._assign(partitions)
+        self._active_ms = self._clock.monotonic_ms()
+
+    def _assign(self, partitions: Collection[TopicPartition]) -> None:
+        stops = self._finder.stops(partitions)
+        unknown = set(partitions) - self._committed.keys()
+        starts = {partition: self._committed[partition] for partition in partitions if partition not in unknown}
+        starts |= self._finder.starts(unknown & self._initial, stops)
+        starts |= self._finder.at(unknown - self._initial, EARLIEST)
+        self._fetcher.assign(starts, stops)
+        self._delivered.update(starts)
+
+    def _unassign(self, partitions: Collection[TopicPartition]) -> None:
+        self._fetcher.unassign(partitions)
+        for partition in partitions:
+            del self._delivered[partition]
+
+    def _commit(self, member: GroupMember | ConsumerMember) -> bool:
+        self._committed_ms = self._clock.monotonic_ms()
+        changed = dict(self._delivered.items() - self._committed.items())
+        if changed and not member.commit(changed):
+            return False
+        self._committed.update(changed)
+        return True
+
+    @staticmethod
+    def _commit_failure(member: GroupMember | ConsumerMember) -> str:
+        return f"group {member.group} was rebalanced before the last commit; some records will be consumed again"

@@ -1,0 +1,393 @@
+"""``odradek produce TOPIC``: lines of standard input or of files become records."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shlex
+import signal
+import sys
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
+from functools import cached_property, partial
+from pathlib import Path
+from typing import BinaryIO
+
+import click
+
+from odradek.cli.connection.client import bootstrap_option, cluster
+from odradek.cli.records.produce_input import (
+    MAX_LINE_BYTES,
+    BadLine,
+    Encode,
+    Headers,
+    LineReader,
+    Parsed,
+    TextFormat,
+    checked_partition,
+    encoded,
+    parse_json,
+)
+from odradek.cli.records.schema_options import encoders, encoding_options
+from odradek.cli.records.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
+from odradek.cli.terminal.option_types import Milliseconds
+from odradek.cli.terminal.output import is_for_people, say, warn
+from odradek.cli.terminal.signals import Interrupts
+from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, describe_configs
+from odradek.client.errors import CommandError
+from odradek.client.times import timestamp_ms
+from odradek.log.records.compression.codecs import codec_named
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError
+from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
+
+__all__ = [
+    "CODECS", "CREATION_TIMEOUT_MS", "MAX_BATCH_BYTES", "MAX_LINE_BYTES", "Sender", "command", "lines", "murmur2",
+    "partitions_of",
+]  # fmt: skip
+
+CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
+_SIGNAL_CHECK_MS = 100
+
+Line = tuple[bytes | None, bytes | None]
+
+_UNITS = (("seconds", 10**8, 10**11), ("microseconds", 10**14, 10**17), ("nanoseconds", 10**17, 2**63))
+"""Each range begins in 1973 in its own unit. In milliseconds, it ends before 1974 or begins after the year 5000."""
+_KEYS = ["retention.ms", "cleanup.policy", "message.timestamp.type"]
+_TIMEOUT_MS = 3_000
+
+
+class _Command(click.Command):
+    allow_extra_args = True
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Words after the topic are refused with the command line that was probably meant."""
+        rest = super().parse_args(ctx, args)
+        if rest and not ctx.resilient_parsing:
+            line = f"odradek produce {shlex.quote(ctx.params['topic'])}"
+            if all(map(os.path.isfile, rest)):
+                line += "".join(f" --file {shlex.quote(each)}" for each in rest)
+            else:
+                line = f"echo {shlex.quote(' '.join(rest))} | {line}"
+            raise CommandError(f"records come from standard input or --file, not from arguments: {line}", exit_code=2)
+        return rest
+
+
+@click.command("produce", cls=_Command)
+@click.argument("topic")
+@bootstrap_option
+@click.option(
+    "--file", "-f", "files", multiple=True, type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Read this file instead of standard input. Repeatable.",
+)  # fmt: skip
+@click.option(
+    "--input", "input_format", default="lines", type=click.Choice(["lines", "json"]), show_default=True,
+    help="With json, each line is an object with key, value, headers, timestamp and partition, as `consume --json` "
+    "prints it. A key or value that is a number, boolean, array or object is stored as its JSON text.",
+)  # fmt: skip
+@click.option("--key-separator", help="Each line is KEY, this separator, VALUE. Empty lines are skipped.")
+@click.option("--key", "-k", help="The key of every record that has none.")
+@click.option("--header", "-H", "headers", multiple=True, metavar="KEY=VALUE", help="Add to every record. Repeatable.")
+@click.option(
+    "--timestamp", metavar="MS|ISO8601",
+    help="The timestamp of every record that has none; UTC without a zone. Default: when the line is read.",
+)  # fmt: skip
+@click.option("--null-marker", help="A key or value that is exactly this text is sent as null.")
+@click.option("--partition", "-p", type=click.IntRange(0), help="Send every record to this partition.")
+@click.option(
+    "--ignore-partition", is_flag=True,
+    help="With --input json, place records by their keys, as for a topic with another number of partitions.",
+)  # fmt: skip
+@click.option(
+    "--compression",
+    default="none",
+    type=click.Choice(CODECS),
+    show_default=True,
+    help="Compression codec for the batches.",
+)
+@click.option(
+    "--acks",
+    default="all",
+    type=click.Choice(["all", "1", "0"]),
+    show_default=True,
+    help="Wait for all in-sync replicas, for the leader (1), or not at all (0).",
+)
+@click.option(
+    "--linger-ms", default=20, type=Milliseconds(0), show_default=True,
+    help="How long a line from a pipe or terminal waits for others to share its batch.",
+)  # fmt: skip
+@encoding_options
+def command(
+    topic: str,
+    bootstrap_server: str,
+    key_separator: str | None,
+    null_marker: str | None,
+    partition: int | None,
+    compression: str,
+    acks: str,
+    files: tuple[Path, ...] = (),
+    input_format: str = "lines",
+    key: str | None = None,
+    headers: tuple[str, ...] = (),
+    timestamp: str | None = None,
+    linger_ms: int = 20,
+    ignore_partition: bool = False,
+) -> None:
+    """Send each line of standard input, or of files, to TOPIC as a record.
+
+    A record goes to --partition, else to the partition in its JSON line, else to the one that the Java client would
+    choose for its key. Those without a key go to a different partition with each batch. With --acks all, a retry
+    stores no record twice.
+
+    The lines before a bad line or a signal are still sent. After any failure, the message says how many records were
+    stored and at which line the command stopped.
+    """
+    _check(input_format, key, key_separator, null_marker)
+    if ignore_partition and input_format != "json":
+        raise CommandError("--ignore-partition requires --input json", exit_code=2)
+    stamp = None if timestamp is None else timestamp_ms(timestamp, "--timestamp")
+    own_headers = tuple(map(_header, headers))
+    encode_key, encode_value = encoders(topic)  # after the checks, because it may register schemas
+    text_format = TextFormat(_bytes(key_separator), _bytes(null_marker), encode_key, encode_value)
+    is_json = input_format == "json"
+    parse = partial(parse_json, encode_key=encode_key, encode_value=encode_value) if is_json else text_format.parse
+    is_plain = not is_json and text_format == TextFormat() and key is None and not headers
+    is_placed = partition is None and not ignore_partition
+    feed = _Feed(None if is_plain else parse, _key(key, encode_key), own_headers, stamp, linger_ms, is_placed)
+    sender = None
+    try:
+        with cluster(bootstrap_server) as client:
+            sender = Sender(client, topic, partition, codec_named(compression), -1 if acks == "all" else int(acks))
+            feed.run(sender, files, _TimestampCheck(client, topic))
+    except CommandError as error:
+        if sender is None:
+            raise
+        raise feed.stopped(error, topic, sender, is_acknowledged=acks != "0") from None
+    if is_for_people():
+        click.echo(f"Produced {counted(sender.sent, 'record')} to {topic}.", err=True)
+    else:
+        say("", topic=topic, records=sender.sent)
+
+
+def _check(input_format: str, key: str | None, separator: str | None, null_marker: str | None) -> None:
+    if separator == "":
+        raise CommandError("--key-separator cannot be empty", exit_code=2)
+    if input_format == "json" and (separator is not None or null_marker is not None):
+        raise CommandError("--input json cannot be combined with --key-separator or --null-marker", exit_code=2)
+    if key is not None and separator is not None:
+        raise CommandError("--key cannot be combined with --key-separator", exit_code=2)
+
+
+def _key(argument: str | None, encode: Encode | None) -> bytes | None:
+    try:
+        return None if argument is None else encoded(os.fsencode(argument), encode, "key")
+    except BadLine as error:
+        raise CommandError(f"--key {error}", exit_code=2) from None
+
+
+def _bytes(argument: str | None) -> bytes | None:
+    return None if argument is None else os.fsencode(argument)
+
+
+def _header(text: str) -> tuple[str, bytes]:
+    name, found, value = text.partition("=")
+    if not found or not name or not name.isprintable():
+        raise CommandError(f"--header {text!r} is not KEY=VALUE", exit_code=2)
+    return name, os.fsencode(value)
+
+
+class _Feed:
+    """Passes the input to a sender. Lines are numbered through all files. Without `parse`, each is a value."""
+
+    def __init__(
+        self,
+        parse: Callable[[bytes], Parsed | None] | None,
+        key: bytes | None,
+        headers: Headers,
+        timestamp: int | None,
+        linger_ms: int,
+        is_placed: bool = False,
+    ) -> None:
+        self._parse = parse
+        self._is_placed = is_placed
+        """Whether a line chooses its partition."""
+        self._defaults = key, headers, timestamp
+        self._linger_ms = linger_ms
+        self._clock = SystemClock()
+        self._number = 0
+        """Of the last line that was passed on or skipped."""
+        self._files: list[tuple[int, Path]] = []
+        """Each with the number of the line before its first."""
+        self._interrupts = Interrupts()
+        """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
+        self._timestamps: _TimestampCheck | None = None
+        """None after its warning."""
+        self._has_warned_of_returns = False
+
+    def run(self, sender: Sender, files: tuple[Path, ...], timestamps: _TimestampCheck | None = None) -> None:
+        """Send all of the input. Raises CommandError after sending what came before a bad line or a signal."""
+        self._timestamps = timestamps
+        if self._defaults[2] is not None:
+            self._check_timestamp(self._defaults[2], self._clock.wall_ms(), None)
+        with self._interrupts.caught(), self._interrupts.deferred():
+            try:
+                try:
+                    self._read_all(sender, files)
+                except BadLine as error:
+                    sender.flush()
+                    raise CommandError(f"{self._place(self._number + 1)} {error}") from None
+                sender.flush()
+            except KeyboardInterrupt:
+                self._interrupts.number = self._interrupts.number or signal.SIGINT
+        if (number := self._interrupts.number) is not None:
+            raise CommandError(f"received {signal.Signals(number).name}", exit_code=128 + number)
+
+    def stopped(self, error: CommandError, topic: str, sender: Sender, *, is_acknowledged: bool) -> CommandError:
+        """The error, with what was stored before it."""
+        number = sender.first_unsent or self._number + 1
+        text = (
+            f"{error}; {counted(sender.sent, 'record')} {'was' if sender.sent == 1 else 'were'} "
+            f"{'stored' if is_acknowledged else 'sent'}"
+        )
+        text += f" and {sender.uncertain} more may have been" if sender.uncertain else ""
+        text += f"; stopped at {self._place(number)}"
+        text += ", but some later lines were stored too" if sender.last_sent > number else ""
+        if not is_for_people():
+            say("", topic=topic, records=sender.sent, uncertain=sender.uncertain, stopped_at=self._place(number))
+        return CommandError(text, error.exit_code)
+
+    def _check_timestamp(self, timestamp: int, now_ms: int, number: int | None) -> None:
+        if self._timestamps is not None and (doubt := self._timestamps.doubt(timestamp, now_ms)):
+            self._timestamps = None
+            source = "--timestamp" if number is None else f"{self._place(number)}: the timestamp"
+            warn(f"{source} {timestamp} {doubt}")
+
+    def _place(self, number: int) -> str:
+        for before, path in reversed(self._files):
+            if before < number:
+                return f"line {number - before} of {path}"
+        return f"line {number}"
+
+    def _read_all(self, sender: Sender, files: tuple[Path, ...]) -> None:
+        if not files:
+            self._read(sender, LineReader(sys.stdin.buffer), lambda done: None)
+        for path in files:
+            if self._interrupts.number is not None:
+                return
+            self._files.append((self._number, path))
+            with contextlib.ExitStack() as stack:
+                try:
+                    reader = LineReader(stack.enter_context(path.open("rb")))
+                    size = path.stat().st_size
+                except OSError as error:
+                    raise BadLine(f"cannot be read: {error.strerror}") from None
+                self._read(sender, reader, stack.enter_context(_progress(path, size)))
+
+    def _read(self, sender: Sender, reader: LineReader, show: Callable[[int], None]) -> None:
+        due_ms, before = None, self._number
+        while not reader.is_finished and self._interrupts.number is None:
+            wait_ms = _SIGNAL_CHECK_MS if due_ms is None else max(0, due_ms - self._clock.monotonic_ms())
+            found = self._next_lines(sender, reader, min(wait_ms, _SIGNAL_CHECK_MS))
+            if reader.has_bare_returns and not self._has_warned_of_returns:
+                self._has_warned_of_returns = True
+                warn(
+                    f"{self._place(before + 1)} contains CR characters, which do not end a record; "
+                    "if they are line ends, convert them with: tr '\\r' '\\n'"
+                )
+            self._add(sender, found)
+            show(reader.bytes_read)
+            if found and reader.is_live and due_ms is None:
+                due_ms = self._clock.monotonic_ms() + self._linger_ms
+            if due_ms is not None and due_ms <= self._clock.monotonic_ms():
+                sender.flush()
+                due_ms = None
+
+    def _next_lines(self, sender: Sender, reader: LineReader, wait_ms: int) -> list[bytes]:
+        try:
+            return reader.read(wait_ms / 1000)
+        except OSError as error:
+            raise BadLine(f"cannot be read: {error.strerror}") from None
+        except CommandError:  # the encoding of a later file
+            sender.flush()
+            raise
+
+    def _add(self, sender: Sender, found: list[bytes]) -> None:
+        parse, add, wall_ms = self._parse, sender.add, self._clock.wall_ms()
+        default_key, more_headers, default_timestamp = self._defaults
+        now = wall_ms if default_timestamp is None else default_timestamp
+        if parse is None:
+            sender.add_values(found, now, self._number + 1)
+            self._number += len(found)
+            return
+        for number, line in enumerate(found, self._number + 1):
+            record = parse(line)
+            if record is not None:
+                key, value, headers, timestamp, field = record
+                is_placed = self._is_placed and field is not None
+                partition = checked_partition(field, sender.partition_count) if is_placed else None
+                if timestamp is not None:
+                    self._check_timestamp(timestamp, wall_ms, number)
+                key = default_key if key is None else key
+                add(key, value, headers + more_headers, now if timestamp is None else timestamp, number, partition)
+            self._number = number
+
+
+@contextlib.contextmanager
+def _progress(path: Path, size: int) -> Iterator[Callable[[int], None]]:
+    """A bar, if standard error is a terminal."""
+    if not (size and sys.stderr.isatty()):
+        yield lambda done: None
+        return
+    from rich.markup import escape  # rich takes longer to import than a short run of this command
+
+    from odradek.cli.terminal.progress import ByteProgress
+
+    with ByteProgress(escape(ascii(path.name)[1:-1]), size) as bar:
+        yield bar.show
+
+
+def lines(source: BinaryIO, separator: bytes | None, null_marker: bytes | None) -> Iterator[Line]:
+    """Keys and values of the lines. Raises CommandError naming the line that has no separator or is too long."""
+    reader, parse, number = LineReader(source), TextFormat(separator, null_marker).parse, 1
+    try:
+        while not reader.is_finished:
+            for line in reader.read():
+                if (record := parse(line)) is not None:
+                    yield record[0], record[1]
+                number += 1
+    except BadLine as error:
+        raise CommandError(f"line {number} {error}") from None
+
+
+class _TimestampCheck:
+    """Judges the timestamps that a user gives for one topic. The topic's configs are read when first needed."""
+
+    def __init__(self, client: ClusterClient, topic: str) -> None:
+        self._client = client
+        self._topic = topic
+
+    def doubt(self, timestamp: int, now_ms: int) -> str | None:
+        """The text that completes "the timestamp N ...", or None if the timestamp is plausible."""
+        unit = next((name for name, low, high in _UNITS if low <= timestamp < high), None)
+        is_expired = 0 <= timestamp < now_ms and self._retention_ms is not None
+        is_expired = is_expired and now_ms - timestamp > (self._retention_ms or 0)
+        reasons = [] if unit is None else [f"looks like {unit}, but is read as milliseconds since 1970"]
+        if is_expired:
+            reasons.append(
+                f"is {datetime.fromtimestamp(timestamp // 1000, UTC):%Y-%m-%dT%H:%M:%SZ}, which is past the retention "
+                f"of topic {self._topic} (retention.ms={self._retention_ms}), so the next retention check may delete "
+                "the record"
+            )
+        return "; it ".join(reasons) or None
+
+    @cached_property
+    def _retention_ms(self) -> int | None:
+        """None if records do not expire by their own timestamps, or the configs may not or cannot be read."""
+        configs: dict[str, str] = {}
+        with contextlib.suppress(OSError, ApiError):
+            (result,) = describe_configs(self._client, TOPIC_RESOURCE, [self._topic], _KEYS, _TIMEOUT_MS)
+            chosen = (it for it in result.configs if (it.name, it.config_source) != ("retention.ms", DEFAULT_CONFIG))
+            configs = {each.name: each.value for each in chosen if each.value is not None}
+        retention, policy, kind = (configs.get(key, "") for key in _KEYS)
+        return int(retention) if retention.isdecimal() and "delete" in policy and kind != "LogAppendTime" else None

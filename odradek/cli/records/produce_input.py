@@ -1,0 +1,231 @@
+"""The input of ``odradek produce``: lines as they arrive, and the records that they stand for."""
+
+from __future__ import annotations
+
+import base64
+import codecs
+import json
+import os
+import re
+import stat
+from collections.abc import Callable
+from typing import Any, BinaryIO, NamedTuple, TypeGuard
+
+from odradek.client.errors import CommandError
+from odradek.network.inputs.json_text import parse_number
+from odradek.network.inputs.limits import LimitError, load_json
+from odradek.network.inputs.text_files import marked_encoding
+from odradek.platform.streams import wait_for_input
+from odradek.timer.plurals import counted
+
+MAX_LINE_BYTES = 64 * 1024 * 1024
+_READ_BYTES = 256 * 1024
+_JSON_FIELDS = frozenset({"key", "value", "headers", "timestamp", "topic", "partition", "offset", "undecoded"})
+_BARE_RETURN = re.compile(rb"\r[^\r]")
+
+Headers = tuple[tuple[str, bytes | None], ...]
+Parsed = tuple[bytes | None, bytes | None, Headers, int | None, object]
+"""Key, value, headers, and the timestamp and the partition if the input has them. The partition is not checked yet."""
+Encode = Callable[[object], bytes]
+"""Encodes a JSON value with a schema. Raises `BadLine`."""
+
+
+class BadLine(Exception):
+    """A line that is not a record. The text completes "line N ..."."""
+
+
+class LineReader:
+    """Complete lines of a stream, without their ends and without a UTF-8 byte order mark."""
+
+    def __init__(self, source: BinaryIO) -> None:
+        self._source: Any = source
+        self._partial = bytearray()
+        self._is_first = True
+        self.bytes_read = 0
+        self.is_finished = False
+        self.has_bare_returns = False
+        """Whether the first line is text with a CR inside, as in a file whose lines end with CR alone."""
+        try:
+            self.is_live = not stat.S_ISREG(os.fstat(source.fileno()).st_mode)
+            """Whether a read may have to wait, as on a pipe or a terminal."""
+        except (OSError, ValueError):  # a stream in memory
+            self.is_live = False
+
+    def read(self, wait_s: float | None = None) -> list[bytes]:
+        """The lines that one read completes; none if nothing arrives within `wait_s`. Raises `BadLine`."""
+        if self.is_live and not wait_for_input(self._source, wait_s):
+            return []
+        data = self._source.read1(_READ_BYTES)
+        self.bytes_read += len(data)
+        self.is_finished = not data
+        lines: list[bytes] = data.split(b"\n")
+        if self._is_first and _BARE_RETURN.search(self._partial[-1:] + lines[0]):
+            self.has_bare_returns |= b"\0" not in self._partial[:_READ_BYTES] + lines[0]
+        if len(self._partial) + len(lines[0]) >= MAX_LINE_BYTES:
+            raise BadLine(f"is longer than {MAX_LINE_BYTES} bytes")
+        rest = lines.pop() if data else b""
+        if lines:
+            lines[0] = bytes(self._partial) + lines[0]
+            self._partial.clear()
+        self._partial += rest
+        if not lines or (self.is_finished and not lines[0]):
+            return []
+        if self._is_first:
+            self._is_first = False
+            lines[0] = _without_mark(lines[0])
+        has_returns = b"\r" in data or lines[0].endswith(b"\r")
+        return [line.removesuffix(b"\r") for line in lines] if has_returns else lines
+
+
+def _without_mark(line: bytes) -> bytes:
+    """The first line without a UTF-8 byte order mark. Binary input that begins like a mark is left alone."""
+    mark, encoding = marked_encoding(line)
+    if encoding is None:
+        return line
+    try:
+        text = codecs.getincrementaldecoder(encoding)().decode(line[len(mark) :])
+    except UnicodeDecodeError:
+        return line
+    if encoding == "UTF-8":
+        return line[len(mark) :]
+    if b"\0" in line and "".join(text.split()).isprintable():
+        raise CommandError(f"the input is {encoding} text; convert it to UTF-8, for example with iconv", exit_code=2)
+    return line
+
+
+class TextFormat(NamedTuple):
+    """A line is a value, or a key, the separator and a value."""
+
+    separator: bytes | None = None
+    null_marker: bytes | None = None
+    encode_key: Encode | None = None
+    encode_value: Encode | None = None
+
+    def parse(self, line: bytes) -> Parsed | None:
+        """None for a line that is skipped. Raises `BadLine`."""
+        separator, null_marker, encode_key, encode_value = self
+        if not line.strip() and (encode_value is not None if separator is None else separator not in line):
+            return None
+        key, value = None, line
+        if separator is not None:
+            text, found, value = line.partition(separator)
+            if not found:
+                raise BadLine(f"has no key separator {os.fsdecode(separator)!r}")
+            key = None if text == null_marker else encoded(text, encode_key, "key")
+        return key, None if value == null_marker else encoded(value, encode_value, "value"), (), None, None
+
+
+def encoded(text: bytes, encode: Encode | None, name: str) -> bytes:
+    """The text itself, or with a schema the JSON value in it. Raises `BadLine`."""
+    if encode is None:
+        return text
+    try:
+        value = load_json(text, parse_number)
+    except LimitError as error:
+        raise BadLine(f"has a {name} that cannot be read: {error}") from None
+    except ValueError as error:
+        raise BadLine(f"has a {name} that is not valid JSON: {error}") from None
+    return encode(value)
+
+
+def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Encode | None = None) -> Parsed | None:
+    """A line as ``odradek consume --json`` writes it. None for a blank line. Raises `BadLine`."""
+    if not line.strip():
+        return None
+    try:
+        record = load_json(line, parse_number if encode_key or encode_value else None)
+    except LimitError as error:
+        raise BadLine(f"cannot be read: {error}") from None
+    except ValueError as error:
+        raise BadLine(f"is not valid JSON: {error}") from None
+    if not isinstance(record, dict) or "value" not in record:
+        raise BadLine('is not an object with a "value"; omit --input json to send lines as they are')
+    if unknown := sorted(record.keys() - _JSON_FIELDS):
+        raise BadLine(
+            f"has the unknown field {unknown[0][:100]!r}; the fields are key, value, headers, timestamp and partition"
+        )
+    if not isinstance(is_undecoded := record.get("undecoded", False), bool):
+        raise BadLine('has an "undecoded" that is not true or false')
+    if is_undecoded:
+        encode_key = encode_value = None
+    timestamp, headers = record.get("timestamp"), record.get("headers") or []
+    if timestamp is not None and not (type(timestamp) is int and -1 <= timestamp < 2**63):
+        raise BadLine("has a timestamp that is not an integer number of milliseconds since 1970")
+    if not isinstance(headers, list) or not all(_is_header(header) for header in headers):
+        raise BadLine('has headers that are not a list of {"key": TEXT, "value": ...}')
+    pairs = tuple((header["key"], _data(header.get("value"), "header value")) for header in headers)
+    for name, _ in pairs:
+        _data(name, "header key")
+    key, value = _part(line, record, "key", encode_key), _part(line, record, "value", encode_value)
+    return key, value, pairs, timestamp, record.get("partition")
+
+
+def checked_partition(field: object, count: int) -> int:
+    """A line's partition, for a topic that has `count` partitions. Raises `BadLine`."""
+    if type(field) is not int or field < 0:
+        raise BadLine("has a partition that is not an integer from 0 on; correct it, or add --ignore-partition")
+    if field >= count:
+        raise BadLine(
+            f"has partition {field}, but the topic has {counted(count, 'partition')}; add partitions, or place the "
+            "records by their keys with --ignore-partition"
+        )
+    return field
+
+
+def _part(line: bytes, record: dict[str, Any], name: str, encode: Encode | None) -> bytes | None:
+    """Without a schema, a number, boolean, array or object is stored as it is written, so no digit changes."""
+    field = record.get(name)
+    if encode is not None or field is None or isinstance(field, str) or _is_binary(field):
+        return _data(field, name, encode)
+    try:
+        return _member_texts(line.decode("utf-8-sig"))[name].encode()
+    except ValueError as error:
+        raise BadLine(f"is not valid JSON: {error}") from None
+
+
+def _refuse_constant(name: str) -> None:
+    raise ValueError(f"{name} is not a JSON number")
+
+
+_SCANNER = json.JSONDecoder(parse_constant=_refuse_constant)
+
+
+def _member_texts(text: str) -> dict[str, str]:
+    """The source text of each member of a valid JSON object. Raises ValueError for NaN and Infinity."""
+    found, position = {}, text.index("{") + 1
+    while text[position := _after_separators(text, position)] != "}":
+        name, position = _SCANNER.raw_decode(text, position)
+        start = _after_separators(text, position)
+        _, position = _SCANNER.raw_decode(text, start)
+        found[name] = text[start:position]
+    return found
+
+
+def _after_separators(text: str, position: int) -> int:
+    while text[position] in " \t\r\n:,":
+        position += 1
+    return position
+
+
+def _is_binary(field: object) -> TypeGuard[dict[str, Any]]:
+    return isinstance(field, dict) and field.keys() == {"base64"}
+
+
+def _is_header(header: object) -> bool:
+    return isinstance(header, dict) and isinstance(header.get("key"), str) and header.keys() <= {"key", "value"}
+
+
+def _data(field: object, name: str, encode: Encode | None = None) -> bytes | None:
+    if field is None:
+        return None
+    if encode is not None:
+        return encode(field)
+    try:
+        if isinstance(field, str):
+            return field.encode()
+        if _is_binary(field):
+            return base64.b64decode(field["base64"], validate=True)
+    except (ValueError, TypeError):
+        if _is_binary(field):
+            raise BadLine(f'has a {name} whose "base64" is not valid base64 text') from None
+    raise BadLine(f'has a {name} that is not Unicode text, null or {{"base64": ...}}')

@@ -1,0 +1,313 @@
+"""``odradek remote``: verify and repair the store of tiered topics, and restore topics from it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+from rich.filesize import decimal
+
+from odradek.cli.connection.client import F, bootstrap_option, cluster
+from odradek.cli.remote import recovery, verification
+from odradek.cli.remote.copying import Copier
+from odradek.cli.remote.sources import GAPS_ADVICE, Source, SourcePartition, find_topic, read_source
+from odradek.cli.remote.stores import opened, store_settings, target_settings
+from odradek.cli.remote.target import TIERED, Target, check_retention, while_closed
+from odradek.cli.remote.verification import ARCHIVED, DAMAGED, MISSING, UNLISTED, Report
+from odradek.cli.terminal.config_texts import config_value, key_value
+from odradek.cli.terminal.option_types import Seconds
+from odradek.cli.terminal.output import is_for_people, item, note, output_option, rows, warn
+from odradek.cli.terminal.progress import ByteProgress
+from odradek.client.admin.topics import BROKER_DEFAULT
+from odradek.client.errors import CommandError
+from odradek.log.remote.reader import Reader
+from odradek.log.remote.store.interface import Store
+from odradek.log.remote.store.layout import Place, id_text
+from odradek.log.remote.store.opening import SETTING, location_of
+from odradek.timer.chance import SystemChance
+from odradek.timer.plurals import counted
+
+_T = TypeVar("_T")
+_FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+
+
+@click.group("remote")
+def command() -> None:
+    """Verify and repair the store of tiered topics, and restore topics from it."""
+
+
+def _store_options(function: F) -> F:
+    function = click.option("--cluster-id", metavar="ID", help="Use only this cluster's part of the store.")(function)
+    function = click.option(
+        "--store-config",
+        type=_FILE,
+        help=f"Properties file with {SETTING} and its options, such as a broker's server.properties.",
+    )(function)
+    url_help = "The store: s3://BUCKET/PREFIX or file:///PATH. Overrides the file."
+    return click.option("--store", "url", metavar="URL", help=url_help)(function)
+
+
+@command.command("verify")
+@click.argument("topics", nargs=-1, metavar="[TOPIC]...")
+@_store_options
+@click.option("--strict", is_flag=True, help="Also fail if there are objects that no manifest lists.")
+@output_option
+def verify(
+    topics: tuple[str, ...], url: str | None, store_config: Path | None, cluster_id: str | None, strict: bool
+) -> None:
+    """Read every object that the manifests list, and verify its checksums. Default: all topics.
+
+    It changes nothing, needs no broker, and may run while brokers upload and delete. The exit code is 1 if an object
+    is missing, damaged or archived. Unlisted objects are normal while an upload or a deletion is in progress.
+    """
+    seen: set[str] = set()
+    totals: Counter[str] = Counter()
+    with opened(store_settings(url, store_config)) as store:
+        for each in verification.clusters_in(store) if cluster_id is None else [cluster_id]:
+            for report in verification.verify(store, each, topics):
+                _show(report)
+                seen.add(report.place.topic)
+                totals.update(finding.kind for finding in report.findings)
+                totals["intact"] += report.objects
+    if absent := [name for name in topics if name not in seen]:
+        raise CommandError(f"the store {store} has no manifest of {', '.join(absent)}")
+    if not seen:
+        chosen = "" if cluster_id is None else f" of cluster {cluster_id}"
+        raise CommandError(f"the store {store} has no manifests{chosen}; check the URL, or wait for the first upload")
+    summary = ", ".join(f"{totals[kind]} {kind}" for kind in ("intact", MISSING, DAMAGED, UNLISTED))
+    summary += f", {totals[ARCHIVED]} {ARCHIVED}" if totals[ARCHIVED] else ""
+    if totals[MISSING] or totals[DAMAGED] or totals[ARCHIVED] or (strict and totals[UNLISTED]):
+        raise CommandError(f"the verification failed; objects: {summary}")
+    note(f"Objects: {summary}.")
+
+
+def _show(report: Report) -> None:
+    place, manifest = report.place, report.manifest
+    topic_id = id_text(place.topic_id)
+    held = "no readable manifest" if manifest is None else "no segments"
+    if manifest is not None and manifest.segments:
+        offsets = f"offsets {manifest.log_start_offset} to {manifest.end_offset - 1}"
+        held = f"{offsets} in {counted(len(manifest.segments), 'segment')}, {decimal(manifest.size)}"
+    name = place if place.topic else f"partition {place.partition} of an unknown topic"
+    lines = [f"{name} (cluster {place.cluster_id}, topic id {topic_id}): {held}"]
+    lines += [f"\t{kind}: {key}" + (f" ({detail})" if detail else "") for kind, key, detail in report.findings]
+    facts = {
+        "cluster_id": place.cluster_id,
+        "topic": place.topic or None,
+        "topic_id": topic_id,
+        "partition": place.partition,
+        "first_offset": manifest and manifest.log_start_offset,
+        "end_offset": manifest and manifest.end_offset,
+        "segments": manifest and len(manifest.segments),
+        "size": manifest and manifest.size,
+        "findings": [each._asdict() for each in report.findings],
+    }
+    item("\n".join(lines), facts)
+
+
+def _partition_options(function: F) -> F:
+    function = click.option(
+        "--partition", "-p", "partitions", type=click.IntRange(0), multiple=True, help="Only this one. Repeatable."
+    )(function)
+    function = click.option("--topic-id", metavar="ID", help="Select the topic by its id.")(function)
+    return click.argument("topic")(_store_options(function))
+
+
+@contextmanager
+def _selected(options: Mapping[str, Any]) -> Iterator[tuple[Store, list[Place]]]:
+    chosen = (options[name] for name in ("topic", "cluster_id", "topic_id", "partitions"))
+    with opened(store_settings(options["url"], options["store_config"])) as store:
+        yield store, recovery.find_places(store, *chosen)
+
+
+@command.command("rebuild")
+@_partition_options
+@click.option("--allow-gaps", is_flag=True, help="Give up the offsets that no intact segment has. Readers skip them.")
+@click.option("--dry-run", is_flag=True, help="Show the result, without changing anything.")
+@output_option
+def rebuild(allow_gaps: bool, dry_run: bool, **options: Any) -> None:
+    """Write the manifests of TOPIC anew from its segments, where they are lost, damaged or outdated.
+
+    It downloads the segments that the present manifest lacks, deletes nothing, and may run beside the brokers.
+    """
+    with _selected(options) as (store, places):
+        recovery.rebuild(store, places, allow_gaps, dry_run)
+
+
+@command.command("accept")
+@_partition_options
+@click.option("--force", is_flag=True, help="Do not ask for confirmation.")
+def accept(force: bool, **options: Any) -> None:
+    """Let the leaders of TOPIC delete again, after ZooKeeper has gone back to an earlier state.
+
+    It shows how the settings differ from the last ones that the store has seen. Correct the topic's configs first.
+    """
+    with _selected(options) as (store, places):
+        recovery.accept(store, places, force)
+
+
+@command.command("displace")
+@_partition_options
+@click.option("--force", is_flag=True, help="Do not ask for confirmation.")
+def displace(force: bool, **options: Any) -> None:
+    """Let the leader of a partition replace the uploaded records that differ from its own. Requires --partition.
+
+    Their segments stay for retention.ms, and at least 7 days. Stop any other cluster that writes to the store first.
+    It applies only to the difference that a leader has recorded, and fails if there is none.
+    """
+    if not options["partitions"]:
+        raise CommandError("name the partition with --partition", exit_code=2)
+    with _selected(options) as (store, places):
+        recovery.displace(store, places, force)
+
+
+@command.command("restore")
+@click.argument("topic")
+@_store_options
+@click.option("--topic-id", metavar="ID", help="Select the topic, if the store holds several of this name.")
+@click.option("--as", "new_name", metavar="NAME", help="Name of the new topic. Default: TOPIC.")
+@click.option("--to-store", metavar="URL", help="The store of the target cluster. Default: the same store.")
+@click.option(
+    "--to-store-config", type=_FILE, help="Properties file for the target cluster's store. Default: --store-config."
+)
+@click.option(
+    "--replication-factor",
+    "-r",
+    type=click.IntRange(1, 32767),
+    help="Replicas of each partition. Default: the broker's default.replication.factor.",
+)
+@click.option(
+    "--config", "-c", "configs", multiple=True, metavar="KEY=VALUE", help="Override a topic config. Repeatable."
+)
+@click.option("--displaced", is_flag=True, help="Restore the uploaded records that an unclean election has dropped.")
+@click.option(
+    "--displaced-by",
+    type=click.IntRange(0),
+    metavar="EPOCH",
+    help="Like --displaced, for the election that began this leader epoch.",
+)
+@click.option(
+    "--allow-gaps", is_flag=True, help="Restore what is left of missing or damaged objects, and list the lost offsets."
+)
+@click.option(
+    "--timeout",
+    type=Seconds(1),
+    default=300,
+    show_default=True,
+    help="How long to wait for the brokers after the copy.",
+)
+@click.option("--dry-run", is_flag=True, help="Read all records and show what would be restored. Changes nothing.")
+@bootstrap_option
+def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
+    """Copy the uploaded records of TOPIC into a new tiered topic, with the same offsets, timestamps and configs.
+
+    The source is not changed. Transactions that are open at the end of the uploads are aborted. The result states for
+    each partition what was not uploaded. Run an interrupted restore again to continue it.
+
+    Without --allow-gaps, the exit code is 0 only if every uploaded record has been restored.
+    """
+    given = {key: config_value(key, text) for key, text in map(key_value, options["configs"])}
+    if TIERED in given:
+        raise CommandError(f"--config cannot set {TIERED}: a restored topic is tiered", exit_code=2)
+    settings = to_settings = store_settings(options["url"], options["store_config"])
+    if has_own_store := bool(options["to_store"] or options["to_store_config"]):
+        to_settings = target_settings(options["to_store"], options["to_store_config"], options["store_config"])
+    with opened(settings) as store, opened(to_settings) as to_store, cluster(bootstrap_server) as client:
+        target = Target(client, options["new_name"] or topic, options["timeout"] * 1000)
+        target_id, reader = target.topic_id(), Reader(store)
+        found = find_topic(store, topic, options["cluster_id"], options["topic_id"], target_id)
+        is_displaced = options["displaced"] or options["displaced_by"] is not None
+        source = read_source(reader, found, is_displaced, options["displaced_by"], options["allow_gaps"])
+        count, factor = len(source.partitions), options["replication_factor"] or BROKER_DEFAULT
+        if not (allows_gaps := options["allow_gaps"]) and (faulty := [it for it in source.partitions if it.faults]):
+            raise CommandError(f"{faulty[0].place}: {faulty[0].faults[0]}; {GAPS_ADVICE}")
+        is_copied = target_id is not None and target.is_tiered()
+        if is_copied and not allows_gaps:
+            target.check_restored(source, to_store)
+        elif is_copied:
+            target.check_count(count)
+        elif target_id is not None:
+            target.check_empty(count)
+        configs, effective = target.plan(source, given, factor, target_id is not None)
+        _check_store(target.store_url(), to_settings[SETTING], has_own_store)
+        if not is_copied:
+            check_retention(source, effective, given, client.clock.wall_ms())
+        copier = Copier(reader, to_store, count, client.clock, SystemChance(), lambda _: None, allows_gaps)
+        if options["dry_run"]:
+            copies: Sequence[Place | None] = [None] * count if target_id is None else target.places()
+            source = _each_partition("Reading", source, copier, partial(Copier.rehearse, mends=False), copies)
+            _report(source, [each.manifest.log_start_offset for each in source.partitions], is_displaced)
+            note("Nothing was changed.")
+            return
+        if target_id is None:
+            target.create(count, factor)
+        if not is_copied:
+            target.close_to_producers()
+        with nullcontext() if is_copied and target.is_open() else while_closed(target.name):
+            if is_copied:
+                source = _each_partition("Checking", source, copier, Copier.rehearse, target.places())
+                target.check_restored(source, to_store)
+            else:
+                source = _each_partition("Copying", source, copier, Copier.copy, target.places())
+                target.check_empty(count)
+            target.start(source, configs)
+        _report(source, target.first_offsets(count), is_displaced)
+    note(f"Restored topic {target.name}{' with gaps' if any(each.gaps for each in source.partitions) else ''}.")
+
+
+def _check_store(of_brokers: str, url: str, is_explicit: bool) -> None:
+    """A folder that the command names itself may be the brokers' under another mount point."""
+    if location_of(of_brokers) == location_of(url):
+        return
+    if not of_brokers and not is_explicit:
+        raise CommandError("the target cluster does not reveal its store; name it with --to-store", exit_code=2)
+    if of_brokers and not (is_explicit and of_brokers.startswith("file:") and url.startswith("file:")):
+        advice = "name it with --to-store or --to-store-config"
+        raise CommandError(f"the target cluster uses the store {of_brokers}; {advice}", exit_code=2)
+    if of_brokers:
+        warn(f"the target cluster uses the store {of_brokers}; the restore fails unless {url} is the same folder")
+
+
+def _each_partition(
+    label: str,
+    source: Source,
+    copier: Copier,
+    work: Callable[[Copier, SourcePartition, _T], SourcePartition],
+    places: Sequence[_T],
+) -> Source:
+    done = 0
+    with ByteProgress(label, sum(each.manifest.size for each in source.partitions)) as bar:
+
+        def progress(size: int) -> None:
+            nonlocal done
+            done += size
+            bar.show(done)
+
+        copier = replace(copier, progress=progress)
+        pairs = zip(source.partitions, places, strict=True)
+        return replace(source, partitions=[work(copier, each, place) for each, place in pairs])
+
+
+def _report(source: Source, first_offsets: list[int], is_displaced: bool) -> None:
+    found = []
+    for each, first in zip(source.partitions, first_offsets, strict=True):
+        manifest = each.manifest
+        lost: list[object] = [None, None]
+        if each.is_known and not is_displaced:
+            as_of = datetime.fromtimestamp(manifest.written_ms // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+            lost = [max(manifest.high_watermark - manifest.end_offset, 0), as_of]
+        aborted = len(each.open_transactions)
+        for fault in each.faults:
+            warn(f"{each.place}: {fault}")
+        gaps = each.merged_gaps
+        listed = (",".join(map(str, gaps)) or None) if is_for_people() else [gap._asdict() for gap in gaps]
+        found.append([each.place.partition, first, manifest.end_offset, aborted, each.restored_end, *lost, listed])
+    rows(["PARTITION", "FIRST-OFFSET", "UPLOADED-END", "ABORTED", "END-OFFSET", "NOT-UPLOADED", "AS-OF", "GAPS"], found)
+    note("Offsets from UPLOADED-END on are not in the store. NOT-UPLOADED counts those that existed at AS-OF.")

@@ -1,0 +1,166 @@
+"""The template of this process. Users' processes import this module, so it needs only the standard library."""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import os
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from odradek.dev.children.program import ODRADEK
+from odradek.dev.children.template.channel import CANNOT_FORK, READY, STARTED, Order, read_report, send_descriptors
+from odradek.dev.children.template.conditions import conditions, may_fork
+from odradek.dev.children.template.fork import Fork
+
+_INHERITED = "ODRADEK_PARENT_TEMPLATE"
+_ROOM = " " * 1024
+"""A process can only overwrite its command line, so the template's has room for those of the servers."""
+_PATIENCE_S = 20.0
+"""For a template that does not respond. The first request also waits for its imports."""
+_REPLACEMENTS = 3
+"""Of templates that have died or hung. Whatever keeps ending them would make each cluster slower than its programs."""
+
+
+class Template:
+    """Starts one process at the first `prepare`. That ends with this process and the supervisors that it has forked."""
+
+    def __init__(self) -> None:
+        self._lock = threading.RLock()
+        self._requests: socket.socket | None = None
+        """None before the start, and after the template has failed."""
+        self._process: subprocess.Popen[bytes] | None = None
+        self._conditions: object = None
+        """Those of the latest template. None if the next `prepare` shall start one."""
+        self._replacements = _REPLACEMENTS
+        self._last_conditions: object = None
+        self._tied: list[Fork] = []
+        """A server would end with the last reference to its channel."""
+
+    def prepare(self) -> None:
+        """Call before each cluster. Replaces the template if it has died, or if two in a row have other conditions."""
+        if not may_fork(os.environ):
+            return
+        with self._lock, contextlib.suppress(OSError):
+            if self._process is not None and self._process.poll() is not None:
+                self._give_up()
+            now = conditions(os.environ)
+            before, self._last_conditions = self._last_conditions, now
+            if self._conditions is None or self._conditions != now == before:
+                self.close()
+                self._conditions = now
+                self._start()
+
+    def adopt(self) -> None:
+        """For a supervisor: use the template that it was forked from, if any."""
+        if descriptor := os.environ.pop(_INHERITED, ""):
+            self._requests = socket.socket(fileno=int(descriptor))
+            self._requests.set_inheritable(False)
+            self._conditions = conditions(os.environ)
+
+    def fork(
+        self,
+        command: Sequence[str],
+        environment: Mapping[str, str],
+        descriptors: Mapping[int, int],
+        directory: Path | None = None,
+        *,
+        is_supervisor: bool = False,
+    ) -> Fork | None:
+        """Run one of our commands in a new session. None means that the caller must start a program.
+
+        `descriptors` are by their numbers in the server. A supervisor gets the template too, and outlives this
+        process. Any other server is killed when this process ends.
+        """
+        if self._requests is None or tuple(command[: len(ODRADEK)]) != ODRADEK or not may_fork(environment):
+            return None
+        with self._lock, contextlib.ExitStack() as stack, contextlib.suppress(OSError):
+            if self._requests is None or conditions(environment) != self._conditions:
+                return None
+            place = os.open(directory or ".", os.O_PATH | os.O_DIRECTORY)
+            stack.callback(os.close, place)
+            if is_supervisor:
+                number = max(descriptors) + 1
+                environment = {**environment, _INHERITED: str(number)}
+                descriptors = {**descriptors, number: self._requests.fileno()}
+            order = Order(list(command), dict(environment), place, dict(descriptors), not is_supervisor)
+            fork = self._place(self._requests, order)
+            self._tied = [each for each in self._tied if each.poll() is None] + [fork] * order.tied
+            return fork
+        return None
+
+    def close(self) -> None:
+        """End the template. Its forks keep running."""
+        requests, process, self._requests, self._process = self._requests, self._process, None, None
+        if requests is not None:
+            requests.close()
+        if process is not None:
+            process.kill()
+            process.wait()
+
+    def after_fork(self) -> None:
+        """A fork of this process, such as one of `multiprocessing`, starts a template of its own.
+
+        Under gevent this also runs for each subprocess, and a wait for the parent's template would never end.
+        """
+        if self._process is not None:
+            self._process.returncode = 0  # no warning that it still runs
+            self._process = None
+        self.close()
+        for each in self._tied:
+            each.leave()
+        self._lock, self._conditions, self._tied = threading.RLock(), None, []
+
+    def _give_up(self) -> None:
+        process = self._process
+        self.close()
+        if process is not None and process.returncode != CANNOT_FORK and self._replacements:
+            self._replacements -= 1
+            self._conditions = None
+
+    def _start(self) -> None:
+        self._requests, theirs = socket.socketpair()
+        with theirs:
+            self._process = subprocess.Popen(
+                [*ODRADEK, "_template", str(theirs.fileno()), _ROOM],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,  # if it fails, a program meets the same error and reports it
+                pass_fds=[theirs.fileno()],
+                start_new_session=True,
+            )
+
+    def _place(self, requests: socket.socket, order: Order) -> Fork:
+        """Raises OSError, after giving the template up."""
+        ours, theirs = socket.socketpair()
+        with contextlib.ExitStack() as on_failure:
+            on_failure.enter_context(ours)
+            ours.settimeout(_PATIENCE_S)
+            try:
+                with theirs:
+                    send_descriptors(requests, b"?", [theirs.fileno()])
+                _expect(ours, READY)
+                order.send(ours)
+                pid = _expect(ours, STARTED)
+            except OSError:
+                self._give_up()
+                raise
+            on_failure.pop_all()
+        return Fork(ours, pid)
+
+
+def _expect(channel: socket.socket, expected: int) -> int:
+    kind, number = read_report(channel)
+    if kind != expected:
+        raise ConnectionError("the template has exited")
+    return number
+
+
+TEMPLATE = Template()
+atexit.register(TEMPLATE.close)
+if sys.platform == "linux":
+    os.register_at_fork(after_in_child=TEMPLATE.after_fork)

@@ -1,0 +1,129 @@
+"""Removes the topics, groups, ACLs, quotas and schemas of a running local cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from odradek.broker.security.acl.bindings import ANY
+from odradek.client.errors import CommandError
+from odradek.client.groups.view import view
+from odradek.client.refusals import check_code
+from odradek.dev.cluster.brokers import DevCluster
+from odradek.dev.cluster.cleanup import apply_configs
+from odradek.dev.cluster.registry import DevRegistry
+from odradek.dev.cluster.topics import delete_topics
+from odradek.dev.cluster.users import initial_acls, registry_denials
+from odradek.dev.control.events import remove_members
+from odradek.dev.polling import wait_until
+from odradek.dev.security.settings import DevSecurity
+from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages import alter_client_quotas as quotas
+from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
+from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
+from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
+from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
+from odradek.network.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
+from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.timer.clock import Clock
+
+_TIMEOUT_MS = 30_000
+_LOOK_MS = 10
+_EXIT_MS = 1_000
+"""For a consumer's process that has just been told to end."""
+_WITHOUT_MEMBERS = ("Empty", "Dead")
+_EVERY_ACL: dict[str, Any] = {
+    "resource_type_filter": ANY,
+    "resource_name_filter": None,
+    "pattern_type_filter": ANY,
+    "principal_filter": None,
+    "host_filter": None,
+    "operation": ANY,
+    "permission_type": ANY,
+}
+
+
+def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock, registry: DevRegistry | None) -> None:
+    """Every broker knows the result when this returns. Raises CommandError, OSError and ApiError."""
+    if down := [str(each.broker_id) for each in cluster.brokers if not each.is_active]:
+        raise CommandError(f"nothing was reset: restart or resume broker {', '.join(down)} first")
+    with cluster.client(cluster.brokers, _TIMEOUT_MS) as client:
+        _delete_groups(cluster, client, clock)
+        if registry is not None:
+            registry.suspend()  # its topic is deleted with the others, and its next process creates an empty one
+        _delete_quotas(client)
+        apply_configs(cluster)
+        has_users = security is not None and security.has_users
+        _replace_acls(client, clock, registry_denials() + initial_acls() if has_users else [])
+        names = [name for name, topic in client.metadata().topics.items() if not topic.internal]
+    delete_topics(cluster, clock, names)
+
+
+def _delete_groups(cluster: DevCluster, client: ClusterClient, clock: Clock) -> None:
+    def listings() -> list[Any]:
+        return [client.call_broker(each, ListGroupsRequest()) for each in client.brokers()]
+
+    _wait(lambda: not any(each.error_code for each in listings()), clock, "the group coordinators did not load")
+    groups = [group for each in listings() for group in each.groups]
+    with_members = sorted(each.group_id for each in groups if each.group_state not in _WITHOUT_MEMBERS)
+
+    def connected() -> list[str]:
+        return [name for name in with_members if cluster.broker(client.coordinator(name).id).ask("is_connected", name)]
+
+    if not wait_until(lambda: not connected(), clock, _EXIT_MS, _LOOK_MS) and (active := connected()):
+        raise CommandError(f"nothing was reset: close the consumers of group {', '.join(active)} first")
+    for name in with_members:
+        remove_members(client, view(client, name))
+    for name in {each.group_id for each in groups}:
+        (result,) = client.call_coordinator(name, GROUP_COORDINATOR, DeleteGroupsRequest(groups_names=[name])).results
+        if result.error_code != ErrorCode.GROUP_ID_NOT_FOUND:
+            check_code(result.error_code, None, f"group {name}")
+
+
+def _delete_quotas(client: ClusterClient) -> None:
+    response = client.call_controller(DescribeClientQuotasRequest(components=[]))
+    check_code(response.error_code, response.error_message, "quotas")
+    entries = [
+        quotas.EntryDataRequest(
+            entity=[
+                quotas.EntityData(entity_type=part.entity_type, entity_name=part.entity_name) for part in each.entity
+            ],
+            ops=[quotas.OpData(key=value.key, remove=True) for value in each.values],
+        )
+        for each in response.entries or ()
+    ]
+    if entries:
+        _check(client.call_controller(quotas.AlterClientQuotasRequest(entries=entries)).entries, "quotas")
+
+
+def _replace_acls(client: ClusterClient, clock: Clock, initial: list[AclCreation]) -> None:
+    request = DescribeAclsRequest(**_EVERY_ACL)
+    if client.call_any(request).error_code == ErrorCode.SECURITY_DISABLED:
+        return
+
+    def all_brokers_have(count: int) -> bool:
+        responses = (client.call_broker(each, request) for each in client.brokers())
+        return all(sum(len(each.acls) for each in response.resources) == count for response in responses)
+
+    def delete_all() -> bool:
+        """Each broker deletes the ACLs that it knows, so that one that was created a moment ago is found."""
+        for each in client.brokers():
+            deletion = DeleteAclsRequest(filters=[DeleteAclsFilter(**_EVERY_ACL)])
+            _check(client.call_broker(each, deletion).filter_results, "ACLs")
+        return all_brokers_have(0)
+
+    _wait(delete_all, clock, "the ACLs were not removed")
+    if initial:
+        _check(client.call_any(CreateAclsRequest(creations=initial)).results, "ACLs")
+        _wait(lambda: all_brokers_have(len(initial)), clock, "the initial ACLs did not reach every broker")
+
+
+def _check(results: Iterable[Any], subject: str) -> None:
+    for each in results:
+        check_code(each.error_code, each.error_message, subject)
+
+
+def _wait(condition: Callable[[], bool], clock: Clock, failure: str) -> None:
+    if not wait_until(condition, clock, _TIMEOUT_MS, _LOOK_MS):
+        raise CommandError(f"{failure} within {_TIMEOUT_MS // 1000} s")

@@ -1,0 +1,149 @@
+"""The broker of a development cluster: it obeys fault rules, and answers its supervisor's questions."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import threading
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.requests.holds.changes import changes_so_far
+from odradek.broker.server.broker_server import BrokerServer
+from odradek.dev.cluster.cleanup import compact_logs, expire_segments
+from odradek.dev.faults.chaos import ChaosFile
+from odradek.dev.faults.chaos_gate import ChaosGate
+from odradek.dev.faults.gate import Gate
+from odradek.dev.faults.members import Memberships
+from odradek.dev.faults.moves import Moves
+from odradek.dev.faults.rules import RuleFile
+from odradek.dev.faults.streams import Streams
+from odradek.dev.polling import wait_until
+from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.errors import ProtocolError
+from odradek.network.server.requests.inline import InlineRule
+from odradek.network.server.requests.request import Request
+from odradek.network.server.socket_server import SocketServer
+from odradek.platform.processes import open_channel
+from odradek.timer.clock import UnfrozenClock
+from odradek.timer.worker import Worker
+
+if TYPE_CHECKING:
+    from odradek.broker.console.room import Reader
+
+_CONFIGS_MS = 5_000
+_MAX_HOLD_BACK_MS = 6_000
+"""Tests kill a broker again and again, and a long session must not slow their restarts."""
+_OF_MEMBERS: Final = frozenset(
+    {
+        ApiKey.JOIN_GROUP,
+        ApiKey.SYNC_GROUP,
+        ApiKey.HEARTBEAT,
+        ApiKey.CONSUMER_GROUP_HEARTBEAT,
+        ApiKey.SHARE_GROUP_HEARTBEAT,
+    }
+)
+
+
+class DevServer(BrokerServer):
+    """`directory` is the cluster's. Each line on the channel `control` is `[NUMBER, QUESTION, SUBJECT]`, and is
+    answered with `[NUMBER, ANSWER, ERROR]`. An answer with the number 0 says that the broker has started."""
+
+    def __init__(self, directory: Path, control: str, config: KafkaConfig, must_stop: Callable[[], bool]) -> None:
+        super().__init__(config, must_stop=must_stop, make_socket_server=self._with_gate)
+        self._succession.max_hold_back_ms = _MAX_HOLD_BACK_MS
+        self._rules = RuleFile(directory)
+        self._control = open_channel(control)
+        self._questions = self._control.makefile("rb")
+        self._lock = threading.Lock()
+        self._members: dict[tuple[str, str], Request] = {}
+        """A request of each connection that has acted as a member of a group, by group and connection."""
+
+    def startup(self) -> None:
+        super().startup()
+        with contextlib.suppress(OSError):  # the supervisor may have gone
+            self._control.sendall(b"[0, null, null]\n")
+        Worker("supervisor-questions", self._answer, self.clock).start()  # runs until the process exits
+
+    def active_faults(self) -> list[str]:
+        return [str(rule) for rule in self._rules.rules() if rule.is_active]
+
+    def fault_changes(self) -> dict[str, Reader]:
+        from odradek.dev.faults.console import fault_changes
+
+        return fault_changes(self._rules.directory)
+
+    def _later(self, work: Callable[[], None], delay_ms: int) -> None:
+        self.scheduler.schedule_once("fault", work, delay_ms)
+
+    def _with_gate(
+        self, config: Any, serve: Callable[[Request], None], *arguments: Any, inline: InlineRule, **options: Any
+    ) -> SocketServer:
+        moves = Moves(self.context, serve, self._later)
+        streams = Streams(self._rules, self.context, moves, self._later)
+        chaos = ChaosGate(ChaosFile(self._rules.directory), streams)
+        gate = Gate(self._rules, chaos, self.context, moves.handle, self._later)
+        self._memberships = Memberships(self.context, UnfrozenClock())  # the clock that the tests' process reads
+        self._answers: dict[str, Callable[[Any], object]] = {
+            "is_connected": self._is_connected,
+            "memberships": self._memberships.since,
+            "rebalance": moves.start,
+            "release": gate.release,
+            "note_groups": lambda _: streams.note_groups(),
+            "end_waits": self._end_waits,
+            "apply_configs": self._await_configs,
+            "compact": partial(compact_logs, self.log_manager, self.clock),
+            "apply_retention": partial(expire_segments, self.log_manager),
+        }
+
+        def handle(request: Request) -> None:
+            if request.header.api_key in _OF_MEMBERS:
+                self._note_member(request)
+            gate.handle(request)
+
+        return SocketServer(config, handle, *arguments, inline=gate.inline(inline), **options)
+
+    def _await_configs(self, _: object) -> None:
+        """A broker that is cut off from ZooKeeper goes on with the configs that it has."""
+        if self.session.is_connected:
+            causes = changes_so_far(self.context.holds).values()
+            wait_until(lambda: all(has_ended() for has_ended in causes), self.clock, _CONFIGS_MS, 1)
+
+    def _note_member(self, request: Request) -> None:
+        with contextlib.suppress(ProtocolError):
+            self._memberships.note(request.message.group_id, request.message.member_id)
+            key = (request.message.group_id, request.connection.id)
+            with self._lock:
+                if key not in self._members:
+                    self._members = {known: each for known, each in self._members.items() if not each.link.closed}
+                    self._members[key] = request
+
+    def _is_connected(self, group: str) -> bool:
+        with self._lock:
+            return any(name == group and not each.is_gone for (name, _), each in self._members.items())
+
+    def _end_waits(self, api: str) -> None:
+        """Answer the fetches that wait for records, so that their clients send new ones, which the gate sees."""
+        delayed = self.context.replica_manager.delayed
+        purgatory = delayed.fetch if api == "Fetch" else delayed.share_fetch
+        for fetch in list(delayed.fetch.waiting) if api == "Fetch" else ():
+            fetch.force_complete()
+        for lists in () if purgatory is None else purgatory.watch_lists:
+            watched: Any
+            for watched in list(lists.values()):
+                for operation in list(watched) if isinstance(watched, dict) else [watched]:
+                    operation.force_complete()
+
+    def _answer(self) -> float | None:
+        if not (line := self._questions.readline()):
+            return None
+        number, question, subject = json.loads(line)
+        try:
+            answer = [number, self._answers[question](subject), None]
+        except Exception as error:  # the supervisor waits for an answer
+            answer = [number, None, str(error) or repr(error)]
+        self._control.sendall(json.dumps(answer).encode() + b"\n")
+        return 0

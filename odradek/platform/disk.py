@@ -1,0 +1,106 @@
+"""System calls on files: forcing one to the disk, and noting the calls in progress, so that one that hangs is found.
+
+It imports nothing of `log`, so that `network` and `controller` may use it.
+"""
+
+from __future__ import annotations
+
+import errno
+import sys
+import threading
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+from typing import Any, TypeVar
+
+from odradek.platform.files import os
+
+if sys.platform != "win32":
+    import fcntl
+
+_NOT_OFFERED = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
+_PATH_BYTES = 1024
+_SCRATCH = memoryview(bytearray(256 << 10))
+"""Lock-free: nobody looks at what is read into it."""
+
+T = TypeVar("T")
+
+CALLS: dict[object, tuple[object, Any, int, bool]] = {}
+"""The function, file and thread of each watched call of this process, and whether the call reads a file's content.
+Lock-free: each is stored and deleted once."""
+AWAITED: set[int] = set()
+"""The threads whose calls a client or a follower waits for. Lock-free: each adds and discards itself."""
+
+Block = Callable[[Collection[int | None]], None]
+"""Takes the threads of an event loop or handler pool that are stuck now, and keeps further requests away from the
+log directory that they wait for. That lasts until the next check."""
+
+
+@contextmanager
+def awaited() -> Iterator[None]:
+    """The calling thread works for a client or a follower, so a call that it waits for can stall a log directory."""
+    AWAITED.add(me := threading.get_ident())
+    try:
+        yield
+    finally:
+        AWAITED.discard(me)
+
+
+def watched(function: Callable[..., T], *arguments: Any) -> T:
+    """Call `function` as one of `CALLS` that is no read. The first argument is a path or a descriptor."""
+    key = object()
+    CALLS[key] = function, arguments[0], threading.get_ident(), False
+    try:
+        return function(*arguments)
+    finally:
+        del CALLS[key]
+
+
+def watched_read(function: Callable[..., T], *arguments: Any) -> T:
+    """As `watched`, for a call that reads or sends the content of a file. Followers avoid a disk on which one hangs."""
+    key = object()
+    CALLS[key] = function, arguments[0], threading.get_ident(), True
+    try:
+        return function(*arguments)
+    finally:
+        del CALLS[key]
+
+
+def watched_close(fd: int) -> None:
+    """A descriptor loses its name when its `close` begins."""
+
+    def close(_: str) -> None:
+        os.close(fd)
+
+    watched(close, path_of(fd))
+
+
+def read_through(fd: int, position: int, size: int) -> None:
+    """Pull a range of a file into the page cache. Raises OSError."""
+    end = position + size
+    while position < end and (count := watched_read(os.preadv, fd, [_SCRATCH[: end - position]], position)):
+        position += count
+
+
+def path_of(file: Any) -> str:
+    """The absolute path of a path or descriptor, without asking its disk. Empty if the system does not tell."""
+    if not isinstance(file, int):
+        return os.path.abspath(os.fsdecode(file))
+    if sys.platform == "win32":
+        return os.PATHS.get(file, "")
+    try:
+        if (get_path := getattr(fcntl, "F_GETPATH", None)) is not None:
+            return os.fsdecode(fcntl.fcntl(file, get_path, bytes(_PATH_BYTES)).partition(b"\0")[0])
+        return os.readlink(f"/proc/self/fd/{file}")
+    except OSError:
+        return ""
+
+
+def full_sync(fd: int) -> None:
+    """`fsync`. On macOS that leaves the data in the drive's cache, so `F_FULLFSYNC` follows. Raises OSError."""
+    watched(os.fsync, fd)
+    if sys.platform != "win32" and (full := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
+        try:
+            watched(fcntl.fcntl, fd, full)
+        except OSError as error:
+            if error.errno not in _NOT_OFFERED:  # as on network file systems
+                raise

@@ -1,0 +1,82 @@
+"""Files and folders.
+
+A module that opens, renames or deletes files that others use takes `os` and `fcntl` from here. On POSIX they are the
+standard modules. On Windows they offer the same calls, and wait while another holder of a file refuses one.
+"""
+
+from __future__ import annotations
+
+import shutil
+import sys
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from pathlib import Path
+
+from odradek.platform.errors import HeldError
+
+__all__ = [
+    "OPENER", "HeldError", "discard_tree", "fcntl", "long_path", "os", "plain_path", "read_bytes",
+    "refuses_rename", "remove_tree", "retry_whole", "temporary_directory", "waiting_at_most",
+]  # fmt: skip
+
+if sys.platform == "win32":
+    from odradek.platform.windows import locks as fcntl
+    from odradek.platform.windows import os_calls as os
+    from odradek.platform.windows.holders import discard_tree, refuses_rename, remove_tree, retry_whole, waiting_at_most
+    from odradek.platform.windows.paths import long_path, plain_path
+
+    OPENER: Callable[[str, int], int] | None = os.open
+else:
+    import fcntl
+    import os
+
+    OPENER: Callable[[str, int], int] | None = None
+    """For the built-in `open`, so that the file may be renamed or deleted meanwhile."""
+
+    def long_path(path: str | os.PathLike[str]) -> str:
+        """The absolute path, in a form below which every name of up to 255 characters works."""
+        return os.path.abspath(path)
+
+    def plain_path(path: str) -> str:
+        """A `long_path` as people write it."""
+        return path
+
+    def waiting_at_most(limit_ms: int) -> AbstractContextManager[None]:
+        """Within the block, a call of this thread raises `HeldError` once it has waited so long for a holder."""
+        return nullcontext()
+
+    def retry_whole(work: Callable[[], None]) -> None:
+        """If a holder refuses a call within `work`, leave `work`, and thereby its locks, to wait and then repeat it."""
+        work()
+
+    def refuses_rename(path: str) -> bool:
+        """Whether a rename or deletion of the file would have to wait for a holder."""
+        return False
+
+    def remove_tree(path: str) -> None:
+        """Remove a folder with all that is in it. Raises `OSError`."""
+        shutil.rmtree(path)
+
+    def discard_tree(path: str | os.PathLike[str]) -> None:
+        """Remove as much of a folder as can be removed soon."""
+        shutil.rmtree(path, ignore_errors=True)
+
+
+def read_bytes(path: Path) -> bytes:
+    """A whole file, which others may rename or delete meanwhile. Raises `OSError`."""
+    if OPENER is None:
+        return path.read_bytes()
+    with open(path, "rb", opener=OPENER) as file:
+        return file.read()
+
+
+@contextmanager
+def temporary_directory(prefix: str) -> Iterator[str]:
+    """A new folder for the block. What cannot be removed afterwards is left."""
+    with tempfile.TemporaryDirectory(prefix=prefix, ignore_cleanup_errors=True) as path:
+        try:
+            yield path
+        finally:
+            if sys.platform == "win32":
+                discard_tree(path)

@@ -1,0 +1,63 @@
+"""Sockets and event loops."""
+
+from __future__ import annotations
+
+import selectors
+import socket
+import sys
+from collections.abc import Coroutine, Sequence
+from typing import Any, Final
+
+__all__ = ["REUSE_ADDRESS", "Selector", "connect", "limit_silence", "refuse_quickly", "run_loop", "send_joined"]
+
+REUSE_ADDRESS: Final = int(sys.platform != "win32")
+"""The value of `SO_REUSEADDR` for a listener. Windows needs no option to bind a port again, and with this one it would
+take a port that is in use."""
+_JOINED_BYTES: Final = 256 << 10
+
+if sys.platform == "win32":
+    from odradek.platform.windows.winsock import Selector, connect, refuse_quickly
+else:
+    Selector = selectors.DefaultSelector
+    """For any number of sockets."""
+
+    def refuse_quickly(sock: socket.socket, address: Any) -> None:
+        """Before `sock` connects to `address`: if nobody listens there on this machine, let it fail at once."""
+
+    def connect(address: tuple[str, int], timeout_s: float) -> socket.socket:
+        """`socket.create_connection` with `refuse_quickly`."""
+        return socket.create_connection(address, timeout_s)
+
+
+def limit_silence(sock: socket.socket, seconds: int) -> None:
+    """Let a TCP connection with keep-alive fail once the peer's kernel has acknowledged nothing for this long.
+
+    A slow or paused process does not count, since its kernel responds. Only Linux also limits retransmissions.
+    """
+    values = {
+        "TCP_KEEPALIVE" if sys.platform == "darwin" else "TCP_KEEPIDLE": 1,
+        "TCP_KEEPINTVL": 1,
+        "TCP_KEEPCNT": seconds - 1,
+        "TCP_USER_TIMEOUT": seconds * 1000,
+    }
+    for name in values.keys() & vars(socket).keys():
+        sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), values[name])
+
+
+def send_joined(sock: socket.socket, parts: Sequence[bytes | bytearray | memoryview]) -> int:
+    """In place of `sendmsg`, which Windows lacks. It copies little, since a full socket may take nothing."""
+    joined = bytearray()
+    for part in parts:
+        joined += memoryview(part)[: _JOINED_BYTES - len(joined)]
+    return sock.send(joined)
+
+
+def run_loop(main: Coroutine[Any, Any, None]) -> None:
+    """`asyncio.run` for a server. Windows' default loop closes a listener when a client resets before the accept."""
+    import asyncio
+
+    if sys.platform == "win32":
+        with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(Selector())) as runner:
+            runner.run(main)
+    else:
+        asyncio.run(main)

@@ -1,0 +1,82 @@
+"""How many processes are asked for, and whether a start needs the supervisor."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.server.command_line import require_log_dirs
+from odradek.log.directory.processes import process_directories
+
+MAX_PROCESSES = 256
+
+
+def parse_count(text: str) -> int:
+    """Parses a number or `auto`. Raises ValueError."""
+    text = text.strip()
+    if text.lower() == "auto":
+        return min(usable_cores(), MAX_PROCESSES)
+    if not text.isdecimal() or not 1 <= int(text) <= MAX_PROCESSES:
+        raise ValueError(f"{text!r} is neither auto nor a number from 1 to {MAX_PROCESSES}")
+    return int(text)
+
+
+def usable_cores(root: Path = Path("/")) -> int:
+    """The whole cores that the CPU affinity and the cgroup's quota allow, and at least one."""
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return max(1, min([cores, *_quotas(root)]))
+
+
+def _quotas(root: Path) -> Iterator[int]:
+    """The quotas of this process's cgroup and its ancestors. A container sees its own cgroup at the mount's root."""
+    try:
+        lines = os.fsdecode((root / "proc/self/cgroup").read_bytes()).splitlines()
+    except OSError:
+        return
+    for line in lines:
+        _, controllers, path = line.split(":", 2)
+        if not controllers:
+            mount, files = root / "sys/fs/cgroup", ["cpu.max"]
+        elif "cpu" in controllers.split(","):
+            mount, files = root / "sys/fs/cgroup/cpu", ["cpu.cfs_quota_us", "cpu.cfs_period_us"]
+        else:
+            continue
+        own = Path(path.lstrip("/"))
+        for group in (own, *own.parents):
+            with suppress(OSError, ValueError):  # without a limit, version 2 has the quota "max", and version 1 has -1
+                quota, period = (int(word) for name in files for word in (mount / group / name).read_text().split())
+                if quota > 0:
+                    yield quota // period
+
+
+def numbers_on_disk(log_dirs: Iterable[str]) -> set[int]:
+    """The further processes that have a directory in one of the readable log directories."""
+    found: set[int] = set()
+    for log_dir in log_dirs:
+        with suppress(OSError):
+            found.update(process_directories(log_dir))
+    return found
+
+
+def supervised_config(properties: Mapping[str, str], count: int) -> KafkaConfig | None:
+    """The configuration, if several processes are asked for or have run on these log directories.
+
+    None leaves the start to a plain broker, which also reports a configuration that is wrong.
+    """
+    try:
+        log_dirs = _log_dirs(properties)
+        return KafkaConfig(properties) if count > 1 or numbers_on_disk(log_dirs) else None
+    except (ConfigError, ValueError, OSError):
+        return None
+
+
+def _log_dirs(properties: Mapping[str, str]) -> list[str]:
+    """Resolves no other placeholder, because a secret may come from a pipe, which can be read once."""
+    needed = {key: value for key, value in properties.items() if key.startswith(("log.dir", "config.providers"))}
+    config = KafkaConfig({"zookeeper.connect": "unused", **needed})
+    require_log_dirs(config)
+    return config.log_dirs

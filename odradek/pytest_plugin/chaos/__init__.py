@@ -1,0 +1,1 @@
+"""`pytest --kafka-chaos`, in pytest's process. The brokers' part is `odradek.dev.faults`."""

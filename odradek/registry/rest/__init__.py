@@ -1,0 +1,2 @@
+"""The registry's HTTP side: its routes, its requests, and the forwarding of writes to the instance that is the writer.
+"""

@@ -1,0 +1,1 @@
+"""Avro schemas, and payloads to and from their JSON form."""

@@ -1,0 +1,140 @@
+"""Avro's scalar types, between their JSON form and the values that fastavro reads and writes."""
+
+from __future__ import annotations
+
+import base64
+import decimal
+import json
+import math
+import struct
+import sys
+from typing import Any
+
+from odradek.network.inputs.json_text import RoundedFloat
+from odradek.schemas.avro.avro_times import time_number, time_text
+from odradek.schemas.avro.tree import AvroType
+from odradek.schemas.decimals import decimal_text
+from odradek.timer.plurals import counted
+
+MAX_DECIMAL_DIGITS = 2000
+"""Conversion between bytes and digits takes quadratic time."""
+
+_FLOAT = struct.Struct("<f")
+_NOT_FINITE = ("NaN", "Infinity", "-Infinity")
+_BOUNDS = {"int": 2**31, "long": 2**63}
+_PLAIN = {"null": type(None), "boolean": bool, "string": str}
+_SHOWN = 60
+
+
+def scalar_to_json(avro: AvroType, value: Any) -> Any:
+    """Raises ValueError."""
+    kind = avro.kind
+    if kind in _PLAIN:
+        return value
+    if kind in _BOUNDS:
+        _check_range(kind, value)
+        return value if avro.logical is None else time_text(avro.logical, value)
+    if kind == "enum":
+        if not 0 <= value < len(avro.attributes["symbols"]):
+            raise ValueError(f"enum {avro.name} has no symbol with index {value}")
+        return avro.attributes["symbols"][value]
+    if kind in ("float", "double"):
+        if not math.isfinite(value):
+            return json.dumps(value)
+        return value if kind == "double" else _shortest(value)
+    if avro.logical is None:
+        return base64.b64encode(value).decode()
+    return decimal_text(value, avro.attributes.get("scale", 0))
+
+
+def scalar_from_json(avro: AvroType, value: Any, *, is_default: bool) -> Any:
+    """A default in a schema has Avro's own form, in which bytes are Latin-1 text. Raises ValueError."""
+    if isinstance(value, RoundedFloat):
+        value = value.text if avro.logical == "decimal" else float(value)
+    kind, given = avro.kind, type(value)
+    if given is _PLAIN.get(kind):
+        if given is str:
+            value.encode()  # fails for a lone surrogate
+        return value
+    if kind in _BOUNDS and (given is int or (given is str and avro.logical)):
+        number = value if given is int else _time(str(avro.logical), value)
+        _check_range(kind, number)
+        return number
+    if kind == "enum" and given is str:
+        if value not in avro.attributes["symbols"]:
+            raise ValueError(f"{shown(value)} is not one of {', '.join(avro.attributes['symbols'])}")
+        return value
+    if kind in ("float", "double") and (given in (int, float) or value in _NOT_FINITE):
+        return _float(kind, value)
+    if avro.logical == "decimal" and not is_default and given in (str, int, float):
+        return _decimal(avro, value)
+    if kind in ("bytes", "fixed") and given is str:
+        data = value.encode("latin-1") if is_default else _base64(value)
+        if kind == "fixed" and len(data) != avro.attributes["size"]:
+            raise ValueError(f"expected {counted(avro.attributes['size'], 'byte')}, got {len(data)}")
+        return data
+    raise ValueError(f"expected {avro.logical or avro.name}, got {shown(value)}")
+
+
+def shown(value: Any) -> str:
+    """A short description of a JSON value for an error message."""
+    if isinstance(value, (dict, list)):
+        return "an object" if isinstance(value, dict) else "an array"
+    text = json.dumps(value, ensure_ascii=False, default=repr)
+    return text if len(text) <= _SHOWN else f"{text[:_SHOWN]}..."
+
+
+def _check_range(kind: str, number: int) -> None:
+    if not -_BOUNDS[kind] <= number < _BOUNDS[kind]:
+        raise ValueError(f"{shown(number)} is out of range for {kind}")
+
+
+def _shortest(value: float) -> float:
+    """0.1 rather than 0.10000000149011612: the fewest digits that give the same 32 bits."""
+    bits = _FLOAT.pack(value)
+    for digits in range(6, 10):
+        short = float(f"{value:.{digits}g}")
+        try:
+            if _FLOAT.pack(short) == bits:
+                return short
+        except OverflowError:
+            continue
+    return value
+
+
+def _float(kind: str, value: int | float | str) -> float:
+    try:
+        number = float(value)
+        if kind == "float":
+            _FLOAT.pack(number)
+    except OverflowError:
+        raise ValueError(f"{shown(value)} is out of range for {kind}") from None
+    return number
+
+
+def _time(logical: str, text: str) -> int:
+    try:
+        return time_number(logical, text)
+    except ValueError as error:
+        raise ValueError(f"{shown(text)} is not a {logical}: {error}") from None
+
+
+def _base64(text: str) -> bytes:
+    try:
+        return base64.b64decode(text, validate=True)
+    except ValueError:
+        raise ValueError(f"expected bytes in base64, got {shown(text)}") from None
+
+
+def _decimal(avro: AvroType, value: str | int | float) -> bytes:
+    precision, scale = avro.attributes["precision"], avro.attributes.get("scale", 0)
+    if isinstance(value, float) and float(f"{value:.{sys.float_info.dig}g}") != value:
+        raise ValueError(f"{shown(value)} is not exact as a JSON number; write the decimal as a string")
+    traps = [decimal.Inexact, decimal.InvalidOperation]
+    context = decimal.Context(prec=min(precision, MAX_DECIMAL_DIGITS), traps=traps)
+    try:
+        unscaled = int(context.quantize(context.scaleb(context.create_decimal(str(value)), scale), decimal.Decimal(1)))
+        shortest = (~unscaled if unscaled < 0 else unscaled).bit_length() // 8 + 1
+        return unscaled.to_bytes(avro.attributes["size"] if avro.kind == "fixed" else shortest, signed=True)
+    except (ArithmeticError, ValueError):
+        raise ValueError(f"{shown(value)} does not fit decimal({precision}, {scale})") from None

@@ -1,0 +1,1 @@
+"""JSON schemas, and the validation of payloads by them."""

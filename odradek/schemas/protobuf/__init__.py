@@ -1,0 +1,1 @@
+"""Protobuf schemas, and payloads to and from their JSON form."""

@@ -1,1 +1,0 @@
-"""The options of a read or a write, parsed into values that travel to the executors."""

@@ -1,0 +1,1 @@
+"""What the ``odradek`` format does for Spark: it plans offsets, reads records and writes them."""

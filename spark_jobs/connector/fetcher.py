@@ -1,0 +1,167 @@
+"""Fetches one range of one partition as raw record sets, and reports records that are gone as data loss."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import math
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import chain
+from typing import Protocol
+
+from odradek.client.admin.open_transactions import LASTING_MS
+from odradek.client.fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
+from odradek.client.routing import is_retriable
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_metadata import BrokerAddress
+from odradek.network.protocol.errors import ApiError
+from odradek.network.protocol.messages.fetch import PartitionData
+from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.connector.offsets.open_transactions import warn_of
+from odradek.spark_jobs.connector.offsets.planning import Range
+from odradek.spark_jobs.options.read import EARLIEST, ReadOptions
+from odradek.timer.clock import Clock, pause
+
+logger = logging.getLogger("spark_jobs.fetcher")
+
+
+@dataclass(frozen=True, slots=True)
+class RecordSet:
+    """One answer: the offset asked for, raw batches (the first may begin before it, the last may be cut) and the
+    aborted transactions that touch it."""
+
+    offset: int
+    records: memoryview
+    aborted: list[tuple[int, int]]
+
+
+class NextOffset(Protocol):
+    """Offset after the last complete batch of a record set, or None when it holds none."""
+
+    def __call__(self, records: memoryview) -> int | None: ...
+
+
+class PartitionFetcher:
+    """Iterates over the record sets of a range, in order. Memory is bounded by two answers."""
+
+    def __init__(
+        self,
+        cluster: ClusterMetadata,
+        options: ReadOptions,
+        range_: Range,
+        next_offset: NextOffset,
+        clock: Clock,
+        on_data_loss: Callable[[str], None],
+        leader: BrokerAddress | None = None,
+        topic_id: bytes | None = None,
+    ) -> None:
+        """``leader`` is tried first; metadata is asked for when it is None or does not lead any more. With
+        ``topic_id``, a topic that was recreated under the same name counts as deleted."""
+        self._cluster = cluster
+        self._options = options
+        self._range = range_
+        self._next_offset = next_offset
+        self._clock = clock
+        self._on_data_loss = on_data_loss
+        self._leader = leader
+        self._topic_ids = {} if topic_id is None else {range_.topic: topic_id}
+        self._partition = TopicPartition(range_.topic, range_.partition)
+        self._stalled_since_ms: int | None = None
+        self._warning_due_ms: float | None = None
+
+    def __iter__(self) -> Iterator[RecordSet]:
+        options, partition, offset, end = self._options, self._partition, self._range.start, self._range.end
+        settings = FetchSettings(
+            isolation_level=int(options.read_committed),
+            wait_ms=options.fetch_max_wait_ms,
+            min_bytes=options.fetch_min_bytes,
+            partition_bytes=options.partition_fetch_bytes,
+            response_bytes=options.fetch_max_bytes,
+            rack=options.client_rack,
+            timeout_ms=options.poll_timeout_ms,
+        )
+        fetcher = Fetcher(
+            self._cluster.client, self._clock, settings, self._record_set, on_error=self._failed, log=logger.info
+        )
+        if self._leader is None:
+            fetcher.route({}, self._topic_ids)
+        else:
+            fetcher.route({partition: self._leader.id}, self._topic_ids, [self._leader])
+        with contextlib.closing(fetcher):
+            while offset < end:
+                fetcher.assign({partition: offset}, {partition: end})
+                yield from chain.from_iterable(fetcher.read())
+                offset = self._out_of_range(fetcher.out_of_range[partition]) if fetcher.out_of_range else end
+
+    def _record_set(
+        self, partition: TopicPartition, data: PartitionData, offset: int, stop: int | None
+    ) -> tuple[int | None, RecordSet | None]:
+        records = data.records if isinstance(data.records, memoryview) else memoryview(b"")
+        following = self._next_offset(records)
+        if following is not None:
+            self._stalled_since_ms = self._warning_due_ms = None
+            aborted = [(each.first_offset, each.producer_id) for each in data.aborted_transactions or ()]
+            return following, RecordSet(offset, records, aborted)
+        if self._options.read_committed and 0 <= data.last_stable_offset <= offset < data.high_watermark:
+            self._await_transaction(data.last_stable_offset)
+            return offset, None
+        if not self._has_stalled():
+            return offset, None
+        # The response may be that of a replica that lags, so the leader has to confirm the end.
+        if data.high_watermark <= offset and self._log_end() <= offset:
+            self._truncated(data.high_watermark)
+            return None, None
+        raise self._timeout(f"it returns no records from offset {offset}; its high watermark is {data.high_watermark}")
+
+    def _failed(self, error: FetchError) -> None:
+        cause = error.cause
+        if isinstance(cause, PartitionGone):
+            self._on_data_loss(f"{self._partition} was deleted before it was read to offset {self._range.end}")
+        elif isinstance(cause, ApiError) and not is_retriable(cause):
+            raise ApiError(cause.code, f"the fetch of {self._partition} failed with {cause.code.name}")
+        else:
+            raise self._timeout(f"last error: {self._cluster.client.waits.explain(cause)}") from cause
+
+    def _out_of_range(self, offset: int) -> int:
+        """The offset at which to continue."""
+        first = self._cluster.offsets({self._partition: EARLIEST})[self._partition]
+        begin, end = min(first, self._range.end), self._log_end()
+        if offset < begin:
+            self._on_data_loss(f"offsets {offset} to {begin - 1} of {self._partition} are no longer available")
+            return begin
+        if offset > end:
+            self._truncated(end)
+            return self._range.end
+        if self._has_stalled():
+            raise self._timeout("last error: OFFSET_OUT_OF_RANGE")
+        pause(self._clock, self._options.client.retry_backoff_ms)
+        return offset
+
+    def _log_end(self) -> int:
+        return self._cluster.log_ends([self._partition])[self._partition]
+
+    def _await_transaction(self, first_offset: int) -> None:
+        """A run with `read_uncommitted` has planned the range. No timeout applies, as the transaction has its own."""
+        now, self._stalled_since_ms = self._clock.monotonic_ms(), None
+        if self._warning_due_ms is None:
+            self._warning_due_ms = now + LASTING_MS
+        elif now >= self._warning_due_ms:
+            warn_of({self._partition: first_offset})
+            self._warning_due_ms = math.inf
+
+    def _truncated(self, end: int) -> None:
+        self._on_data_loss(
+            f"{self._partition} ends at {end}, and ended at {self._range.end} when the query was planned"
+        )
+
+    def _has_stalled(self) -> bool:
+        """Note a response without records. Returns whether there were only such for the poll timeout."""
+        now = self._clock.monotonic_ms()
+        if self._stalled_since_ms is None:
+            self._stalled_since_ms = now
+        return now - self._stalled_since_ms >= self._options.poll_timeout_ms
+
+    def _timeout(self, reason: str) -> TimeoutError:
+        limit = f"kafkaConsumer.pollTimeoutMs ({self._options.poll_timeout_ms} ms)"
+        return TimeoutError(f"fetching {self._partition} did not succeed within {limit}; {reason}")

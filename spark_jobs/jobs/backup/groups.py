@@ -1,0 +1,75 @@
+"""Reads and sets the positions of consumer groups and share groups."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from odradek.client.admin.permissions import DESCRIBE, authorized_operations
+from odradek.client.errors import CommandError
+from odradek.client.groups.bookkeeping import is_bookkeeping
+from odradek.client.groups.share_offsets import progress_of, set_start_offsets, start_offsets
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.spark_jobs.options.read import Partition
+
+FAILURES = (ApiError, OSError, CommandError)
+_TIMEOUT_MS = 15_000
+
+
+class Group(NamedTuple):
+    name: str
+    is_share: bool
+
+
+Positions = dict[Partition, tuple[int, str]]
+"""The offsets of a group, each with the metadata that was committed beside it."""
+
+
+def read_groups(client: ClusterClient, known: Iterable[Group]) -> tuple[dict[Group, Positions], list[str]]:
+    """The positions of all groups that can be read, and what cannot. Raises ApiError and OSError.
+
+    The ``known`` groups are asked for by name, because no broker lists a group whose coordinator is down.
+    """
+    groups, lacks = set(known), []
+    if not authorized_operations(client, [])[0] & 1 << DESCRIBE:
+        lacks.append("the positions of groups that this login may not describe, if there are any")
+    for broker in client.brokers():
+        try:
+            listed = client.call_broker(broker, ListGroupsRequest(), _TIMEOUT_MS)
+            if listed.error_code:
+                raise ApiError(ErrorCode.of(listed.error_code))
+            groups |= {Group(each.group_id, each.protocol_type == "share") for each in listed.groups}
+        except FAILURES as error:
+            lacks.append(f"the groups of broker {broker}: {error}")
+    found = {}
+    for group in sorted(groups):
+        try:
+            found[group] = _positions(client, group)
+        except FAILURES as error:
+            reason = error.code.name if isinstance(error, ApiError) else error
+            lacks.append(f"the current positions of group {group.name}: {reason}")
+    return found, lacks
+
+
+def _positions(client: ClusterClient, group: Group) -> Positions:
+    """The markers of Spark's sink are none: on a new topic they would make it drop writes."""
+    if group.is_share:
+        return {place: (offset, "") for place, offset in start_offsets(progress_of(client, group.name)).items()}
+    found = fetch_offsets(client, group.name, timeout_ms=_TIMEOUT_MS)
+    if any(is_bookkeeping(each.metadata) for each in found.values()):
+        return {}
+    return {place: (each.offset, each.metadata) for place, each in found.items() if each.offset >= 0}
+
+
+def set_positions(client: ClusterClient, group: Group, positions: Mapping[Partition, tuple[int, str]]) -> None:
+    """The group must have no members. Raises one of `FAILURES`."""
+    if group.is_share:
+        set_start_offsets(client, group.name, {TopicPartition(*place): at for place, (at, _) in positions.items()})
+        return
+    for code in commit_offsets(client, group.name, positions).values():
+        if code is not ErrorCode.NONE:
+            raise ApiError(code, "it has members" if code is ErrorCode.UNKNOWN_MEMBER_ID else code.name)

@@ -1,0 +1,102 @@
+"""Gives the target of a restore the archived schemas, settings and positions."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+import click
+
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.schemas.errors import RegistryError
+from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.spark_jobs.driver.session import say
+from odradek.spark_jobs.jobs.backup.catalog import Catalog, Commit
+from odradek.spark_jobs.jobs.backup.groups import FAILURES, Group, Positions, set_positions
+from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
+from odradek.spark_jobs.jobs.backup.settings import Extent, apply_settings, left_out
+from odradek.timer.plurals import counted
+
+_WAY_OUT = "Nothing was restored. To restore the records although they may decode wrongly, add --no-schemas"
+
+
+def bring_schemas(
+    schemas: Schemas, topics: Collection[str], registry: RegistryAdmin | None, at_home: Collection[str]
+) -> None:
+    """Make each schema id of these topics mean the same in the registry. Raises click.ClickException.
+
+    The topics ``at_home`` were archived from the target cluster, where their ids still mean the same.
+    """
+    if lacks := schemas.lacks(topic for topic in topics if topic not in at_home):
+        raise click.ClickException(f"the archive lacks {'; '.join(lacks)}. {_WAY_OUT}")
+    for each in schemas.lacks(topics):
+        say(f"warning: the archive lacks {each}")
+    if not (versions := schemas.of_topics(topics)):
+        return
+    if registry is None:
+        raise click.ClickException(f"the records name schemas; add --schema-registry with the target's. {_WAY_OUT}")
+    try:
+        imported = import_schemas(registry, versions, schemas.deleted)
+    except RegistryError as error:
+        raise click.ClickException(f"cannot restore the schemas: {error}. {_WAY_OUT}") from None
+    say(f"imported {counted(imported, 'schema version')}; the registry had {len(versions) - imported}")
+
+
+def bring_settings(
+    client: ClusterClient, topic: str, settings: Mapping[str, str] | None, extent: Extent | None
+) -> list[str]:
+    """Give a topic its archived settings. Returns what the cluster has refused."""
+    if settings is None:
+        say(f"warning: the archive lacks the settings of topic {topic}")
+        return []
+    try:
+        replicas = min(len(each.replicas) for each in client.topic(topic).partitions.values())
+        reasons = left_out(settings, extent, replicas, client.clock.wall_ms())
+        wanted = {name: value for name, value in sorted(settings.items()) if name not in reasons}
+        refused = apply_settings(client, topic, wanted)
+    except FAILURES as error:
+        return [f"the settings of topic {topic} ({_pairs(settings)}): {error}"]
+    if applied := {name: value for name, value in wanted.items() if name not in refused}:
+        say(f"topic {topic}: set {_pairs(applied)}")
+    for name, reason in sorted(reasons.items()):
+        say(f"topic {topic}: left out {name}={settings[name]}, because {reason}")
+    return [f"{name}={settings[name]} of topic {topic}: {reason}" for name, reason in refused.items()]
+
+
+def new_positions(records: Any, catalog: Catalog, names: Mapping[str, str]) -> dict[Group, Positions]:
+    """Where each group continues in new topics that have just these records. ``names`` maps archived to new topics.
+
+    The new offsets have no gaps, so a group's is the number of records before its old one.
+    """
+    from pyspark.sql import functions as f
+
+    commits: list[tuple[str, Commit]] = [(topic, each) for topic in names for each in catalog[topic].commits]
+    if not commits:
+        return {}
+    distinct = sorted({(topic, each.partition, each.offset) for topic, each in commits})
+    marks = records.sparkSession.createDataFrame(distinct, "topic string, partition int, mark bigint")
+    before = records.join(f.broadcast(marks), ["topic", "partition"]).where("offset < mark")
+    counts = {tuple(row[:3]): row[3] for row in before.groupBy("topic", "partition", "mark").count().collect()}
+    found: dict[Group, Positions] = {}
+    for topic, each in commits:
+        offset = counts.get((topic, each.partition, each.offset), 0)
+        found.setdefault(each.owner, {})[names[topic], each.partition] = (offset, each.metadata)
+    return found
+
+
+def bring_groups(client: ClusterClient, groups: Mapping[Group, Positions]) -> list[str]:
+    """Set the groups' positions. Returns what the cluster has refused."""
+    refused = []
+    for group, positions in sorted(groups.items()):
+        places = ", ".join(f"{topic}-{number} at {at}" for (topic, number), (at, _) in sorted(positions.items()))
+        try:
+            set_positions(client, group, positions)
+        except FAILURES as error:
+            refused.append(f"group {group.name} ({places}): {error}")
+        else:
+            say(f"group {group.name}: {places}")
+    return refused
+
+
+def _pairs(settings: Mapping[str, str]) -> str:
+    return ", ".join(map("=".join, sorted(settings.items())))

@@ -1,0 +1,1 @@
+"""Decodes Avro payloads, by whole columns and row by row, and resolves their schemas."""

@@ -1,0 +1,111 @@
+"""Avro payloads by fastavro, with the reader schema resolved against each writer's as Avro's specification says.
+
+Types are those of Spark's own ``from_avro``: a union with null is its other branch, int with long is bigint, float
+with double is double, and every other union a struct of ``member0``, ``member1`` and so on, all but one of them null.
+Logical types without a type in Spark (times, durations, uuids) come as what they are stored as.
+A record that contains itself is JSON text where it recurs.
+"""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import pyarrow as pa
+
+from odradek.schemas.avro.checks import check_payload
+from odradek.schemas.avro.codec import AvroCodec
+from odradek.schemas.avro.faults import payload_fault
+from odradek.schemas.avro.hazards import endless
+from odradek.schemas.avro.schema import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_WITHOUT_BYTES
+from odradek.schemas.avro.schema import parse_avro, read_payload
+from odradek.schemas.avro.values import read_value, with_length
+from odradek.schemas.registry.client import Schema
+from odradek.spark_jobs.schemas.avro.avro_shapes import avro_shape, expanded_types, without_recursion
+from odradek.spark_jobs.schemas.avro.column_types import AvroType, avro_type, column_type
+from odradek.spark_jobs.schemas.avro.plan import avro_program
+from odradek.spark_jobs.schemas.avro.resolution import Plan, resolve
+from odradek.spark_jobs.schemas.carried import MAX_TYPES
+from odradek.spark_jobs.schemas.columnar.program import Program
+from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
+from odradek.spark_jobs.schemas.shapes import FieldError, Shape
+
+MAX_READER_TYPES = MAX_TYPES
+"""Types in a reader schema once its named types are expanded, as a Spark schema needs them."""
+
+
+class _Writer(NamedTuple):
+    root: AvroType
+    plan: Plan
+    depth_check: AvroCodec | None
+    """For a recursive schema, with which fastavro must not read a value of unknown depth."""
+
+
+class AvroDecoder:
+    """For one reader schema. Writers' schemas are parsed once each."""
+
+    def __init__(self, reader: Schema) -> None:
+        parsed, named = parse_avro(reader)
+        self._reader = avro_type(parsed, named)
+        if endless(parsed, named) is not None:
+            self._reader = without_recursion(self._reader)
+        if expanded_types(self._reader) > MAX_READER_TYPES:
+            raise UnsupportedSchemaError(f"schema {reader.id} expands to more than {MAX_READER_TYPES} types")
+        self.arrow_type = column_type(self._reader)
+        self._writers: dict[int, _Writer] = {}
+
+    def read(self, writer: Schema, payload: bytes) -> Any:
+        """The value as Python objects."""
+        root, (schema, convert), depth_check = remembered(self._writers, writer, self._plan)
+        if depth_check is not None:
+            depth_check.decode(payload)
+        payload = with_length(root, payload)
+        check_payload(writer.id, root, payload)
+        try:
+            return read_payload(writer.id, schema, payload, convert)
+        except RecordError as error:
+            cause = error.__context__
+            if isinstance(cause, FieldError):
+                raise RecordError(f"schema {writer.id}: {cause}") from None
+            if cause is None or root.kind != "record":
+                raise
+            found = _unreadable(schema, schema, root, io.BytesIO(payload))
+            raise (error if found is None else RecordError(f"schema {writer.id}: {found}")) from None
+
+    read_plain = read
+
+    def to_arrow(self, values: Sequence[Any]) -> pa.Array:
+        """One array of the reader's type."""
+        return pa.array(values, self.arrow_type)
+
+    def shape(self) -> Shape:
+        """The shape of the values that `read_plain` returns."""
+        return avro_shape(self._reader)
+
+    def program(self, writer: Schema) -> Program | None:
+        root, _, depth_check = remembered(self._writers, writer, self._plan)
+        return avro_program(root, self._reader) if depth_check is None else None
+
+    def _plan(self, writer: Schema) -> _Writer:
+        from fastavro import parse_schema
+
+        parsed, named = parse_avro(writer)
+        depth_check = None if endless(parsed, named) is None else AvroCodec(writer)
+        root = avro_type(parsed, named)
+        schema, convert = resolve(root, self._reader)
+        return _Writer(root, Plan(parse_schema(schema), convert), depth_check)
+
+
+def _unreadable(top: Any, wire: Any, writer: AvroType, stream: io.BytesIO) -> FieldError | None:
+    """The first field of a record that its bytes do not fit. `wire` is its part of the parsed wire schema `top`."""
+    for part, field in zip(wire["fields"], writer.fields, strict=False):
+        start = stream.tell()
+        try:
+            read_value(stream, {**top, "fields": [part]})
+        except Exception as error:  # whatever garbage leads to
+            stream.seek(start)
+            is_nested = field.type.kind == "record" and isinstance(part["type"], dict)
+            inner = _unreadable(top, part["type"], field.type, stream) if is_nested else None
+            return FieldError(field.name, inner or payload_fault(error))
+    return None

@@ -1,0 +1,372 @@
+"""What executors do with each Arrow batch: take frames apart, decode by schema, and see to what can't be decoded."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import itertools
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, ClassVar, cast
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql.types import ArrayType, MapType, StringType, StructField, StructType
+
+from odradek.schemas.identity import HEADER_NAMES, invalid_header
+from odradek.schemas.registry.client import AVRO, PROTOBUF, Registry, Schema, UnknownSchemaError
+from odradek.schemas.registry.lookups import for_one_batch
+from odradek.spark_jobs.connector.writing.sink import write_batches
+from odradek.spark_jobs.options.write import WriteOptions
+from odradek.spark_jobs.records.decode_loop import Int64s
+from odradek.spark_jobs.records.loops.warmup import allowance
+from odradek.spark_jobs.schemas.avro.decoder import AvroDecoder
+from odradek.spark_jobs.schemas.carried import check_carried
+from odradek.spark_jobs.schemas.columnar.arrays import valid_of
+from odradek.spark_jobs.schemas.columnar.program import Program
+from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, RecordError, UnsupportedSchemaError
+from odradek.spark_jobs.schemas.framing import frames_of
+from odradek.spark_jobs.schemas.json_schema.decoder import JsonDecoder
+from odradek.spark_jobs.schemas.originals import letter_columns
+from odradek.spark_jobs.schemas.protobuf.decoder import ProtobufDecoder
+from odradek.spark_jobs.schemas.shapes import FieldError, arrow_failure
+from odradek.spark_jobs.workers.task import task
+
+ERROR = "_error"
+FAIL, NULL, DEAD_LETTER = "fail", "null", "dead-letter"
+MODES = (FAIL, NULL, DEAD_LETTER)
+# Records that wait to be written to the dead-letter topic: as many bytes of Arrow.
+WAITING_BYTES = 4 * 1024 * 1024
+_MAX_PROGRAMS = 256
+_JOINED_BATCHES, _JOINED_BYTES = 4, 8 * 1024 * 1024
+_HEADERS = pa.list_(pa.struct([("key", pa.string()), ("value", pa.binary())]))
+_RAW = (pa.binary(), pa.large_binary(), pa.string(), pa.large_string())
+# The headers that a dead letter has beside its own.
+ORIGIN_COLUMNS = ("topic", "partition", "offset")
+
+
+class DecodingError(Exception):
+    """A record can't be decoded and the mode is ``fail``."""
+
+
+@functools.lru_cache(maxsize=32)
+def make_decoder(place: str, reader: Schema, message: str | None, has_decimal_integers: bool = False) -> Decoder:
+    """The decoder of a reader schema for records of that registry, made once in a process as it remembers what it
+    has made of writers' schemas. Raises UnsupportedSchemaError."""
+    reader.check_kind(message)
+    decoder: Decoder
+    try:
+        if reader.kind == PROTOBUF:
+            decoder = ProtobufDecoder(reader, message)
+        else:
+            decoder = AvroDecoder(reader) if reader.kind == AVRO else JsonDecoder(reader, has_decimal_integers)
+    except RecursionError:
+        raise UnsupportedSchemaError(f"schema {reader.id} is nested too deeply") from None
+    except (ValueError, TypeError, OverflowError) as error:  # such as a name that is not Unicode
+        raise UnsupportedSchemaError(f"schema {reader.id} has no type in Spark: {error}") from None
+    check_carried(f"schema {reader.id}", decoder.arrow_type)
+    return decoder
+
+
+def reader_schema(registry: Registry, subject: str | None, version: str | int, schema_id: int | None) -> Schema:
+    if (subject is None) == (schema_id is None):
+        raise ValueError("specify the reader schema with either subject (and version) or schema_id")
+    return registry.by_id(schema_id) if schema_id is not None else registry.by_subject(str(subject), str(version))
+
+
+def asks_for_decimals(json_integers: str) -> bool:
+    if json_integers not in ("bigint", "decimal"):
+        raise ValueError(f"json_integers is {json_integers!r}; expected bigint or decimal")
+    return json_integers == "decimal"
+
+
+class ColumnWork:
+    """Converts a column of each batch, and handles the rows that fail as the mode says."""
+
+    into: str
+    mode: str
+    dead_letters: WriteOptions | None
+    _name: ClassVar[str]
+    """In Spark's plans."""
+
+    def _by_batch(self, batches: Iterator[pa.RecordBatch]) -> Iterator[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]:
+        """Each with its results, and its errors by row."""
+        raise NotImplementedError
+
+    def _failure(self, text: str) -> Exception:
+        raise NotImplementedError
+
+    def _letters(self, batch: pa.RecordBatch, errors: dict[int, str]) -> pa.RecordBatch:
+        raise NotImplementedError
+
+    def __call__(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        with task():
+            yield from self._converted(batches)
+
+    def _converted(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        waiting: list[pa.RecordBatch] = []
+        size = 0
+        try:
+            for batch, converted, errors in self._by_batch(iter(batches)):
+                if errors and self.mode == FAIL:
+                    row, text = min(errors.items())
+                    raise self._failure(f"{_place(batch, row)}{text}")
+                if errors and self.mode == DEAD_LETTER:
+                    letters = self._letters(batch, errors)
+                    waiting.append(letters)
+                    size += letters.nbytes
+                    if size >= WAITING_BYTES:
+                        self._bury(waiting)
+                        size = 0
+                yield self._result(batch, converted, errors)
+        finally:
+            self._bury(waiting)
+
+    def results(self, kind: Any) -> StructType:
+        return StructType([StructField(self.into, kind), StructField(ERROR, StringType())])
+
+    def spark_function(self, names: list[str], kind: Any) -> Any:
+        """Return Spark's function from these columns to a struct of the value, which has this type, and the error."""
+        from pyspark.sql import functions as f
+
+        return f.arrow_udf(self._of_columns(names), self.results(kind))  # type: ignore[attr-defined]
+
+    def _of_columns(self, names: list[str]) -> Callable[[Iterator[Any]], Iterator[pa.Array]]:
+        """Itself as a function for ``arrow_udf``, from these columns to a struct of the value and the error."""
+
+        # Spark reads the annotations, and passes tuples if there are several columns.
+        def function(columns: Iterator[pa.Array]) -> Iterator[pa.Array]:
+            batches = (pa.RecordBatch.from_arrays(list(each) if names[1:] else [each], names) for each in columns)
+            for result in self(batches):
+                yield result.select([self.into, ERROR]).to_struct_array()
+
+        function.__name__ = self._name
+        return function
+
+    def _result(self, batch: pa.RecordBatch, converted: pa.Array, errors: dict[int, str]) -> pa.RecordBatch:
+        names = [name for name in batch.schema.names if name != self.into]
+        columns = [batch.column(name) for name in names]
+        reasons = [(np.fromiter(errors, np.int64), pa.array(errors.values(), pa.string()))] if errors else []
+        told = _in_order(reasons, batch.num_rows, pa.string())
+        return pa.RecordBatch.from_arrays([*columns, converted, told], [*names, self.into, ERROR])
+
+    def _bury(self, waiting: list[pa.RecordBatch]) -> None:
+        if waiting and self.dead_letters is not None:
+            write_batches(self.dead_letters, iter(waiting))
+            waiting.clear()
+
+
+@dataclass
+class Decode(ColumnWork):
+    """Given to ``mapInArrow``; everything that executors need travels in it."""
+
+    registry: Registry
+    reader: Schema
+    message: str | None
+    column: str
+    into: str
+    mode: str
+    dead_letters: WriteOptions | None
+    part: str | None = None
+    """The part of a record that the column is, "key" or "value", if a header may name its schema."""
+    has_decimal_integers: bool = field(default=False, kw_only=True)
+
+    _name = "from_schema_registry"
+
+    def _failure(self, text: str) -> Exception:
+        return DecodingError(text)
+
+    def _letters(self, batch: pa.RecordBatch, errors: dict[int, str]) -> pa.RecordBatch:
+        return dead_letter_batch(batch, self.column, errors)
+
+    def _by_batch(self, batches: Iterator[pa.RecordBatch]) -> Iterator[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]:
+        """Each with its values and errors. A few are decoded at once, since each schema has a cost for every run."""
+        decoder, prefix = self.new_decoder(), "cannot decode the key: " if self.part == "key" else ""
+        while some := _next_few(batches):
+            framed = [with_headers(each, self.column, self.part) for each in some]
+            columns = [each.cast(pa.large_binary()) for each, _ in framed]
+            decoded, errors = self.decode(decoder, pa.concat_arrays(columns) if columns[1:] else columns[0])
+            start = 0
+            for batch, (_, refused) in zip(some, framed, strict=True):
+                own = {row - start: text for row, text in errors.items() if start <= row < start + batch.num_rows}
+                reasons = {row: prefix + text for row, text in (own | refused).items()}
+                yield batch, decoded.slice(start, batch.num_rows), reasons
+                start += batch.num_rows
+
+    def inputs(self, types: Mapping[str, str]) -> list[str]:
+        """The columns that it reads, of those with these names of Spark types."""
+        wanted = {self.column, *["headers"] * (self.part is not None), *ORIGIN_COLUMNS * (self.mode != NULL)}
+        if self.mode == DEAD_LETTER:
+            raw = [name for name, kind in types.items() if kind in ("binary", "string")]
+            wanted |= {"headers", *filter(None, letter_columns(raw, self.column))}
+        return [name for name in types if name in wanted]
+
+    def result_type(self) -> Any:
+        return nullable(spark_type(self.new_decoder().arrow_type))
+
+    def new_decoder(self) -> Decoder:
+        return make_decoder(self.registry.place, self.reader, self.message, self.has_decimal_integers)
+
+    def decode(self, decoder: Decoder, column: pa.Array) -> tuple[pa.Array, dict[int, str]]:
+        """The decoded column, null where there is an error, and the errors by row."""
+        frames = frames_of(column)
+        errors, registry = dict(frames.errors), for_one_batch(self.registry, self.reader.id)
+        parts: list[tuple[Int64s, pa.Array]] = []
+        values: dict[int, Any] = {}
+        is_columnar = hasattr(decoder, "program") and not allowance.take_records(len(column))
+        for number, rows in frames.groups.items():
+            try:
+                writer = self._writer(registry, number)
+                program = _program(cast("Any", decoder), writer) if is_columnar else None
+            except MissingPackageError:
+                raise
+            except (UnknownSchemaError, UnsupportedSchemaError) as error:
+                errors |= dict.fromkeys(rows.tolist(), str(error))
+                continue
+            is_left = np.ones(len(rows), np.bool_)
+            for positions, array in () if program is None else program.read(frames.data, frames.spans[rows]):
+                parts.append((rows[positions], array))
+                is_left[positions] = False
+            for row in rows[is_left].tolist():
+                try:
+                    values[row] = decoder.read(writer, frames.payload(row))
+                except MissingPackageError:
+                    raise
+                except (RecordError, UnsupportedSchemaError) as error:
+                    errors[row] = str(error)
+        if values:
+            parts.append((np.fromiter(values, np.int64), _to_arrow(decoder, values, errors)))
+        return _in_order(parts, len(column), decoder.arrow_type), errors
+
+    def _writer(self, registry: Registry, number: int) -> Schema:
+        writer = self.reader if number == self.reader.id else registry.by_id(number)
+        if writer.kind != self.reader.kind:
+            raise UnsupportedSchemaError(
+                f"schema {number} is {writer.kind}, but the reader schema is {self.reader.kind}"
+            )
+        return writer
+
+
+def _next_few(batches: Iterator[pa.RecordBatch]) -> list[pa.RecordBatch]:
+    some, size = [], 0
+    for batch in itertools.islice(batches, _JOINED_BATCHES):
+        some.append(batch)
+        if (size := size + batch.get_total_buffer_size()) >= _JOINED_BYTES:
+            break
+    return some
+
+
+def with_headers(batch: pa.RecordBatch, name: str, part: str | None) -> tuple[pa.Array, dict[int, str]]:
+    """The column with schema headers as prefixes, null where such a header is invalid, and those errors by row."""
+    column = batch.column(name)
+    if part is None or "headers" not in batch.schema.names or not _is_headers(batch.schema.field("headers").type):
+        return column, {}
+    headers = batch.column("headers")
+    every = headers.flatten()
+    is_named = pc.equal(pc.struct_field(every, "key"), HEADER_NAMES[part]).fill_null(False)
+    if not is_named.true_count:
+        return column, {}
+    found = column.cast(pa.large_binary())
+    owners = np.repeat(np.arange(len(headers)), pc.list_value_length(headers).fill_null(0).to_numpy())
+    last, named = np.full(len(headers), -1), np.flatnonzero(is_named.to_numpy(zero_copy_only=False))
+    np.maximum.at(last, owners[named], named)
+    prefixes = pc.struct_field(every, "value").cast(pa.large_binary()).take(pa.array(last, mask=last < 0))
+    is_wrong = np.zeros(len(found), np.bool_)
+    is_wrong[list(frames_of(prefixes).errors)] = True
+    is_wrong &= valid_of(found)
+    empty = pa.scalar(b"", pa.large_binary())
+    joined = pc.binary_join_element_wise(pc.if_else(is_wrong, None, prefixes.fill_null(empty)), found, empty)
+    return joined, dict.fromkeys(np.flatnonzero(is_wrong).tolist(), invalid_header(part))
+
+
+def _is_headers(kind: pa.DataType) -> bool:
+    is_structs = pa.types.is_list(kind) and pa.types.is_struct(kind.value_type)
+    return is_structs and [each.name for each in kind.value_type] == ["key", "value"]
+
+
+@functools.lru_cache(maxsize=_MAX_PROGRAMS)
+def _program(decoder: Any, writer: Schema) -> Program | None:
+    """None for a schema that is read only row by row. Raises UnsupportedSchemaError."""
+    return cast("Program | None", decoder.program(writer))
+
+
+def _in_order(parts: list[tuple[Int64s, pa.Array]], count: int, kind: pa.DataType) -> pa.Array:
+    """One array from arrays with the rows that they belong to. Other rows are null."""
+    if not parts:
+        return pa.nulls(count, kind)
+    rows = np.concatenate([each for each, _ in parts])
+    joined = parts[0][1] if len(parts) == 1 else pa.concat_arrays([each for _, each in parts])
+    if np.array_equal(rows, np.arange(count)):
+        return joined
+    places = np.full(count, -1)
+    places[rows] = np.arange(len(rows))
+    return joined.take(pa.array(places, mask=places < 0))
+
+
+def _to_arrow(decoder: Decoder, values: dict[int, Any], errors: dict[int, str]) -> pa.Array:
+    """The values of some rows. Where one does not fit, the others still do."""
+    with contextlib.suppress(RecordError, pa.ArrowException, TypeError, ValueError, OverflowError):
+        return decoder.to_arrow(list(values.values()))
+    arrays = []
+    for row, value in values.items():
+        try:
+            arrays.append(decoder.to_arrow([value]))
+        except (RecordError, pa.ArrowException, TypeError, ValueError, OverflowError) as error:
+            reason = error if isinstance(error, FieldError) else arrow_failure(value, decoder.arrow_type)
+            errors[row] = str(RecordError(reason or error))
+            arrays.append(pa.nulls(1, decoder.arrow_type))
+    return pa.concat_arrays(arrays)
+
+
+def _place(batch: pa.RecordBatch, row: int) -> str:
+    if not set(ORIGIN_COLUMNS) <= set(batch.schema.names):
+        return ""
+    topic, partition, offset = (batch.column(name)[row].as_py() for name in ORIGIN_COLUMNS)
+    return f"{topic}-{partition} offset {offset}: "
+
+
+def dead_letter_batch(batch: pa.RecordBatch, column: str, errors: dict[int, str]) -> pa.RecordBatch:
+    """The records of these rows as they were, with what is wrong and where they come from as headers."""
+    rows = sorted(errors)
+    chosen = batch.take(pa.array(rows, pa.int64()))
+    names = chosen.schema.names
+
+    def texts(name: str) -> Sequence[Any]:
+        found: Sequence[Any] = chosen.column(name).to_pylist() if name in names else [None] * len(rows)
+        return found
+
+    where = [texts(name) for name in ORIGIN_COLUMNS]
+    own = texts("headers")
+    headers = []
+    for at, row in enumerate(rows):
+        mine = [(each["key"], each["value"]) for each in own[at] or ()]
+        mine.append(("error", errors[row].encode()))
+        mine += [
+            (name, str(v[at]).encode()) for name, v in zip(ORIGIN_COLUMNS, where, strict=True) if v[at] is not None
+        ]
+        headers.append([{"key": key, "value": value} for key, value in mine])
+    key, value = (
+        pa.nulls(len(rows), pa.binary()) if name is None else chosen.column(name)
+        for name in letter_columns([each.name for each in chosen.schema if each.type in _RAW], column)
+    )
+    return pa.RecordBatch.from_arrays([key, value, pa.array(headers, _HEADERS)], ["key", "value", "headers"])
+
+
+def nullable(schema: Any) -> Any:
+    """Every field may be null: Arrow's are, and Spark compares the two."""
+    if isinstance(schema, StructType):
+        return StructType([StructField(each.name, nullable(each.dataType)) for each in schema.fields])
+    if isinstance(schema, ArrayType):
+        return ArrayType(nullable(schema.elementType))
+    if isinstance(schema, MapType):
+        return MapType(nullable(schema.keyType), nullable(schema.valueType))
+    return schema
+
+
+@functools.cache
+def spark_type(arrow_type: pa.DataType) -> Any:
+    """Spark's type of an Arrow type."""
+    from pyspark.sql.pandas.types import from_arrow_type
+
+    return from_arrow_type(arrow_type, prefer_timestamp_ntz=True)

@@ -1,0 +1,1 @@
+"""Validates and decodes JSON payloads, by whole columns and row by row."""

@@ -1,0 +1,221 @@
+"""The program that validates JSON payloads by the writer's schema and reads them as the reader's type."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from odradek.schemas.json_schema.digits import parse_with_digits
+from odradek.schemas.json_schema.nodes import Node
+from odradek.spark_jobs.schemas.columnar import arrays
+from odradek.spark_jobs.schemas.columnar.cells import CHILD, REFUSED
+from odradek.spark_jobs.schemas.columnar.program import RECORDS, UNKEPT, Build, Cells, Nodes, NoProgramError, Program
+from odradek.spark_jobs.schemas.json_schema import loop
+from odradek.spark_jobs.schemas.json_schema.checks import IN_LOOP, KINDS, Checks, keywords
+from odradek.spark_jobs.schemas.json_schema.readers import ArrayReader, MapReader, Reader, RecordReader
+from odradek.spark_jobs.schemas.json_schema.shapes import UNSIGNED, as_text
+
+_SCALARS = {
+    pa.string(): (loop.STRING,),
+    pa.int64(): (loop.INTEGER,),
+    UNSIGNED: (loop.INTEGER,),
+    pa.float64(): (loop.INTEGER, loop.FLOAT),
+    pa.bool_(): (loop.BOOLEAN,),
+}
+_UNLIMITED = 2**62
+
+
+class Target(NamedTuple):
+    """How the reader takes a value."""
+
+    type: pa.DataType
+    read: Reader
+
+    @property
+    def kinds(self) -> Sequence[int]:
+        """The kinds of value, other than null, that its column is built from. None are if it is JSON text."""
+        if isinstance(self.read, RecordReader | MapReader | ArrayReader):
+            return (loop.ARRAY,) if isinstance(self.read, ArrayReader) else (loop.OBJECT,)
+        return () if self.read is as_text else _SCALARS[self.type]
+
+
+def json_program(root: Node, compile: Callable[[Node], Callable[[Any], Any]], target: Target | None) -> Program | None:
+    """`root` is the writer's translated schema, and `compile` gives the validator of a subschema.
+
+    Without a target it only validates.
+    """
+    return Program.planned(
+        loop.read_json, lambda nodes: _Planner(nodes, Checks(compile)).value([root], target, RECORDS), has_scratch=True
+    )
+
+
+class _Planner:
+    """A value that the reader ignores has no target. Its `Build` only checks it, and returns None."""
+
+    def __init__(self, nodes: Nodes, checks: Checks) -> None:
+        self._nodes, self._checks = nodes, checks
+        self._within: list[int] = []
+        self._any = nodes.add(0, UNKEPT)
+        self._unchecked = dict.fromkeys(KINDS, 0)
+        self._unchecked[loop.ARRAY] = nodes.add(0, UNKEPT, {CHILD: self._any, loop.MOST: _UNLIMITED})
+        self._unchecked[loop.OBJECT] = nodes.add(0, UNKEPT, {loop.OTHERS: self._any})
+        nodes.set(self._any, self._unchecked)
+
+    def value(self, schemas: Sequence[Node], target: Target | None, scope: int) -> tuple[int, Build]:
+        """A value that must meet all `schemas`."""
+        node = self._nodes.add(0, scope)
+        wanted = () if target is None else target.kinds
+        builds: dict[int, Build] = {}
+        for kind in KINDS:
+            applied = self._checks.applied(schemas, kind)
+            is_whole = kind == loop.FLOAT and any(
+                "number" not in each.get("type", ["number"]) for each in applied or ()
+            )
+            if applied is None or is_whole or (wanted and kind not in (loop.NULL, *wanted)):
+                part = REFUSED
+            elif (applied := [each for each in applied if keywords(each, kind)]) or kind in wanted:
+                part = self._nodes.add(0, scope)
+                builds[kind] = self._part(node, part, kind, applied, target if kind in wanted else None)
+            else:
+                part = self._unchecked[kind]
+            self._nodes.set(node, {kind: part})
+
+        def build(cells: Cells) -> pa.Array:
+            built = dict(zip(builds, arrays.each_built(builds.values(), cells), strict=True))
+            if target is None:
+                return None
+            if not wanted:
+                return arrays.each_value(cells.binary(node, pa.string()), _normalized, pa.string())
+            found = [_as(built[kind], target.type) for kind in wanted if kind in built]
+            return pc.coalesce(*found) if found[1:] else found[0] if found else pa.nulls(cells.count(node), target.type)
+
+        return node, build
+
+    def _part(self, node: int, part: int, kind: int, schemas: list[Node], target: Target | None) -> Build:
+        """The values of one kind that `node` has."""
+        if kind in (loop.INTEGER, loop.FLOAT, loop.STRING):
+            return _scalars(part, kind, [self._checks.of_values(each, kind) for each in schemas])
+        in_loop = IN_LOOP.get(kind, set())
+        if target is not None and isinstance(target.read, MapReader):  # all its entries must be undeclared ones
+            in_loop = {"additionalProperties"}
+        own = [each for each in schemas if keywords(each, kind) <= in_loop and id(each) not in self._within]
+        checks = [self._checks.of_texts(each) for each in schemas if not any(each is other for other in own)]
+        self._within += map(id, own)
+        if kind in IN_LOOP:
+            build = (self._array if kind == loop.ARRAY else self._object)(part, own, target)
+        else:
+            build = _scalars(part, kind, [])
+        del self._within[len(self._within) - len(own) :]
+
+        def checked(cells: Cells) -> pa.Array:
+            for check in checks:
+                check(cells.binary(node, pa.string(), cells.written(part)))
+            return build(cells)
+
+        return checked
+
+    def _array(self, node: int, schemas: list[Node], target: Target | None) -> Build:
+        item, build = self.value([each["items"] for each in schemas if "items" in each], _item_of(target), node)
+        least = max((each.get("minItems", 0) for each in schemas), default=0)
+        most = min((each.get("maxItems", _UNLIMITED) for each in schemas), default=_UNLIMITED)
+        self._nodes.set(node, {CHILD: item, loop.LEAST: least, loop.MOST: most})
+        if target is None:
+            return lambda cells: arrays.within(cells.offsets(node), lambda: build(cells))
+        return lambda cells: cells.collection(node, target.type, [build])
+
+    def _object(self, node: int, schemas: list[Node], target: Target | None) -> Build:
+        undeclared = [each["additionalProperties"] for each in schemas if "additionalProperties" in each]
+        if target is not None and isinstance(target.read, MapReader):
+            key, (item, build) = self._nodes.add(0, node), self.value(undeclared, _item_of(target), node)
+            self._nodes.set(node, {loop.KEY: key, loop.OTHERS: item})
+            return lambda cells: cells.collection(node, target.type, [lambda _: cells.binary(key, pa.string()), build])
+        others, check_others = self.value(undeclared, None, node) if undeclared else (self._any, None)
+        self._nodes.set(node, {loop.OTHERS: others})
+        fields = target.read.fields if target is not None and isinstance(target.read, RecordReader) else []
+        properties = self._properties(node, schemas, fields)
+
+        def record(cells: Cells) -> pa.Array:
+            if check_others is not None:
+                arrays.within(cells.offsets(node), lambda: check_others(cells))
+            children = arrays.each_built(properties, cells)[: len(fields)]
+            return None if target is None else arrays.assembled(target.type, cells.written(node), children=children)
+
+        return record
+
+    def _properties(
+        self, node: int, schemas: list[Node], fields: Sequence[tuple[str, Any, Reader, Any]]
+    ) -> list[Build]:
+        """The reader's fields, and then the properties that only the writer names."""
+        targets = {name: (Target(kind, read), default) for name, kind, read, default in fields}
+        required = dict.fromkeys(name for each in schemas for name in each.get("required", ()))
+        declared = dict.fromkeys(name for each in schemas for name in each.get("properties", ()))
+        children, builds = {}, []
+        for name in targets | declared | required:
+            found = (each.get("properties", {}).get(name, each.get("additionalProperties")) for each in schemas)
+            target, default = targets.get(name, (None, None))
+            child, build = self.value([each for each in found if each], target, self._nodes.scopes[node])
+            start = len(self._nodes.names)
+            try:
+                self._nodes.names += name.encode()
+            except UnicodeEncodeError:
+                raise NoProgramError from None
+            end = len(self._nodes.names)
+            self._nodes.set(child, {loop.NAME_START: start, loop.NAME_END: end, loop.IS_REQUIRED: name in required})
+            children[name] = child
+            builds.append(build if target is None or default is None else _or(node, child, build, target, default))
+        self._nodes.link(node, [children[name] for name in declared | children])
+        self._nodes.set(node, {loop.LEAST: len(required)})
+        return builds
+
+
+def _item_of(target: Target | None) -> Target | None:
+    if target is None:
+        return None
+    assert isinstance(target.read, ArrayReader | MapReader)
+    return Target(target.type.item_type if pa.types.is_map(target.type) else target.type.value_type, target.read.item)
+
+
+def _scalars(node: int, kind: int, checks: Sequence[Callable[[pa.Array], None]]) -> Build:
+    def build(cells: Cells) -> pa.Array:
+        if kind in (loop.STRING, loop.FLOAT):
+            values = cells.binary(node, pa.string())
+            values = values.cast(pa.float64()) if kind == loop.FLOAT else values
+        else:
+            values = cells.numbers(node, pa.int64() if kind == loop.INTEGER else pa.bool_())
+        for check in checks:
+            check(values)
+        return values
+
+    return build
+
+
+def _as(values: pa.Array, kind: pa.DataType) -> pa.Array:
+    """An integer that a double cannot hold is refused, since a table may have a column for its exact value."""
+    return arrays.exact_floats(values, kind) if (values.type, kind) == (pa.int64(), pa.float64()) else values.cast(kind)
+
+
+def _normalized(text: str) -> str | None:
+    return as_text(parse_with_digits(text))
+
+
+def _or(parent: int, node: int, build: Build, target: Target, default: Any) -> Build:
+    """With the default where an object lacks the property."""
+    value = None
+    with contextlib.suppress(*arrays.MISFITS):
+        if type(default) is not int or target.read(default) == default:
+            value = arrays.constant(target.read(default), target.type)
+
+    def with_default(cells: Cells) -> pa.Array:
+        found, is_absent = build(cells), cells.written(parent) & ~cells.written(node)
+        if value is None:
+            arrays.refuse(is_absent)
+        if not is_absent.any():
+            return found
+        return pa.concat_arrays([found, value]).take(np.where(is_absent, len(found), np.arange(len(found))))
+
+    return with_default

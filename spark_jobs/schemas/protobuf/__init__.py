@@ -1,0 +1,1 @@
+"""Decodes Protobuf payloads, by whole columns and row by row."""

@@ -1,0 +1,1 @@
+"""Turns Debezium's change events into the rows of a table."""

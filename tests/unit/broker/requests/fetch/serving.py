@@ -1,0 +1,119 @@
+"""A replica manager without threads, whose Fetch requests are served as a broker's are."""
+
+from types import SimpleNamespace
+
+from odradek.broker.replication.become_leader_or_follower import RoleChanges
+from odradek.broker.replication.leader.isolation import Isolation
+from odradek.broker.requests.bounds import Bounds
+from odradek.broker.requests.fetch.admission import serve
+from odradek.broker.requests.fetch.wire import of_message
+from odradek.broker.requests.fetch_session_cache import SessionCache
+from odradek.broker.security.authorization import ResourceType
+from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.api import API, ApiKey
+from odradek.network.protocol.file_range import is_file_range
+from odradek.network.protocol.header import RequestHeader, decode_response
+from odradek.network.protocol.messages.leader_and_isr import (
+    LeaderAndIsrPartitionState,
+    LeaderAndIsrRequest,
+    LeaderAndIsrTopicState,
+)
+from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.requests.request import SEND, Request
+from odradek.timer.chance import SeededChance
+from odradek.timer.metrics import NULL_METRICS
+from tests.unit.broker.harness import TOPIC_ID, LeadingBroker
+from tests.unit.log.harness import batch
+
+
+class Server(LeadingBroker):
+    """Broker 1, with the partitions of topic `t`. The principals in `denied` may read nothing."""
+
+    def __init__(self, directory, partitions=1, slots=1000):
+        super().__init__(directory)
+        self.sessions = SessionCache(slots, self.clock, SeededChance(0), NULL_METRICS)
+        self.bounds, self.denied, self.brokers = Bounds(self.sessions), set(), {"User:broker"}
+        self.snapshot = SimpleNamespace(
+            topic_names={TOPIC_ID: "t"}, topics={"t": set(range(partitions))}, layout_version=0
+        )
+        self.context = SimpleNamespace(
+            authorizer=SimpleNamespace(allows_everything=False, authorize=self._authorize),
+            metadata_cache=SimpleNamespace(
+                snapshot=self.snapshot, broker_node=lambda *_: None, partition_state=lambda *_: None
+            ),
+            fetch_bounds=self.bounds,
+            fetch_max_bytes=1 << 20,
+            isolation=Isolation(),
+            replica_manager=self.manager,
+            action_queue=self.manager._action_queue,
+        )
+
+    def _authorize(self, connection, operation, resource, name, explicit=True):
+        if resource is ResourceType.CLUSTER:
+            return connection.principal in self.brokers
+        return connection.principal not in self.denied
+
+    def settle(self):
+        self.manager._action_queue.run()
+
+    def pass_time(self, ms):
+        self.clock.advance(ms)
+        while self.delayed.fetch.step():
+            pass
+
+    def at(self, number):
+        return self.manager.partitions.get(TopicPartition("t", number))
+
+    def assign(self, number, leader, isr, epoch, partition_epoch=None):
+        state = LeaderAndIsrPartitionState(
+            partition_index=number, leader=leader, leader_epoch=epoch, isr=isr, replicas=[1, 2], is_new=True,
+            partition_epoch=epoch if partition_epoch is None else partition_epoch,
+        )  # fmt: skip
+        topic = LeaderAndIsrTopicState(topic_name="t", topic_id=TOPIC_ID, partition_states=[state])
+        request = LeaderAndIsrRequest(controller_id=1, controller_epoch=1, topic_states=[topic])
+        RoleChanges(self.manager).become_leader_or_follower(request, 7, lambda leaders, followers: None)
+        self.settle()
+
+    def write(self, number=0, records=None, origin=AppendOrigin.CLIENT):
+        entries = {TopicPartition("t", number): records or batch(b"x")}
+        self.manager.append_records(30_000, 1, entries, origin, lambda _: None)
+        self.settle()
+
+    def ask(self, *asked):
+        """Each is a `Link`, a request and its version. They come in one turn."""
+        group, parsed = [], {}
+        for link, message, version in asked:
+            header = RequestHeader(ApiKey.FETCH, version, 1)
+            raw = Request(header, API[ApiKey.FETCH], b"", 0, link.info, link, None, 1)
+            found, session_id, epoch = of_message(message, version, self.snapshot.topic_names)
+            alike = repr([getattr(found, name) for name in found.__slots__])
+            group.append((raw, (parsed.setdefault(alike, found), session_id, epoch)))
+        serve(self.context, self.snapshot, group, False)
+        self.settle()
+
+
+class Link:
+    """A connection. It keeps the responses in `said`."""
+
+    def __init__(self, principal="User:broker"):
+        self.info, self.said = ConnectionInfo("id", principal=principal), []
+
+    def close(self):
+        for kept in list(self.info.repeated.values()):
+            kept.close()
+
+    def respond(self, request, kind, payload):
+        assert kind == SEND
+        data = b"".join(part.read() if is_file_range(part) else bytes(part) for part in payload)
+        request.responder.said.append(decode_response(request.header, data[4:]))
+
+    def respond_group(self, requests, frames, error_codes):
+        for request, frame in zip(requests, frames, strict=True):
+            self.respond(request, SEND, [frame])
+
+    def is_gone(self, request):
+        return False
+
+    def now_ns(self):
+        return 1

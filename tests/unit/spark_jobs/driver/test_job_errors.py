@@ -1,0 +1,18 @@
+"""How the jobs report errors of their query."""
+
+import click
+import pytest
+
+from odradek.spark_jobs.connector.cluster import SubscriptionError
+from odradek.spark_jobs.driver.batches import reported_errors, say_counts
+
+
+def test_a_topic_that_the_driver_cannot_read_is_named():
+    with pytest.raises(click.ClickException) as raised, reported_errors():
+        raise SubscriptionError("orders: TOPIC_AUTHORIZATION_FAILED")
+    assert raised.value.message == "cannot read the topics: orders: TOPIC_AUTHORIZATION_FAILED"
+
+
+def test_the_line_of_a_batch(capsys):
+    say_counts(3, {"records": 0, "dead_letters": 1})
+    assert capsys.readouterr().err == "batch 3: 0 records, 1 dead letter\n"
