@@ -236,4 +236,4 @@ cluster-migration-test: $(VENV)/.test
 	$(BIN)/python -m pytest tests/docker/migration.py
 
 clean:
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info log/records/_walk.abi3.so
+	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info log/records/scan/walk.abi3.so

@@ -21,7 +21,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 from packaging.tags import platform_tags
 
 SOURCE = "log/records/scan/walk.c"
-MODULE = "log/records/_walk.abi3.so"
+MODULE = "log/records/scan/walk.abi3.so"
 _RE2_PLATFORMS = r"(manylinux_2_28|macosx_13_0)_(x86_64|aarch64|arm64)"
 _NO_LINKS = (
     "An editable install of Odradek needs a clone with symbolic links, and this copy has none. "

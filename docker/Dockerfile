@@ -24,10 +24,10 @@ RUN install -D -m 755 -t /opt/odradek/docker /src/docker/entrypoint.py /src/dock
     && sed -i 's/\r$//' /opt/odradek/docker/*
 # The C module is compiled here if the wheel has none that this platform loads.
 RUN cd /opt/odradek/lib/python3*/site-packages && python=/opt/odradek/bin/python \
-    && if ! $python -c 'import odradek.log.records._walk' 2>/dev/null; then \
+    && if ! $python -c 'import odradek.log.records.scan.walk' 2>/dev/null; then \
         eval "$FETCH_COMPILER" \
-        && cc -O2 -shared -fPIC -I"$include" odradek/log/records/scan/walk.c -o odradek/log/records/_walk.abi3.so \
-        && $python -c 'import odradek.log.records._walk'; \
+        && cc -O2 -shared -fPIC -I"$include" odradek/log/records/scan/walk.c -o odradek/log/records/scan/walk.abi3.so \
+        && $python -c 'import odradek.log.records.scan.walk'; \
     fi
 # 20 MB of symbols that only a debugger needs. A build without an index keeps them if the base image has no strip.
 RUN cd /opt/odradek/lib/python3*/site-packages \

@@ -1,6 +1,6 @@
 """What a scan has found in a batch, as bits. They are facts: `_batch_checks` decides what follows from them.
 
-`_walk.c` has the same values.
+`walk.c` has the same values.
 """
 
 from __future__ import annotations

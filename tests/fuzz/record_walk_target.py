@@ -19,7 +19,7 @@ from tests.support.record_bytes import scanned, verdict
 def main(module_path, fuzzer_path, *options):
     os.unsetenv("LD_PRELOAD")  # the symbolizer is a child process, and hangs with these libraries
     fuzzer = ctypes.CDLL(fuzzer_path, ctypes.RTLD_GLOBAL)
-    spec = spec_from_file_location("_walk", module_path)
+    spec = spec_from_file_location("walk", module_path)
     native = module_from_spec(spec)
     spec.loader.exec_module(native)
 

@@ -19,7 +19,7 @@ from tests.support.wire import produce_request
 pytestmark = pytest.mark.long
 
 SECONDS = 45
-TEXT = SOURCE.read_text().replace('#include "_bulk.c"', SOURCE.with_name("_bulk.c").read_text())
+TEXT = SOURCE.read_text().replace('#include "bulk.c"', SOURCE.with_name("bulk.c").read_text())
 MUTANT_SECONDS = 240
 """At most: the fuzzer ends at its first finding."""
 
@@ -36,10 +36,10 @@ def fuzz(source, directory, seconds=SECONDS):
     """Builds `source` with instrumentation and fuzzes it, starting from valid records."""
     clang = require("clang")
     require_compiler()
-    module, fuzzer, corpus = directory / "_walk.abi3.so", directory / "fuzzer.so", directory / "corpus"
-    (directory / "_walk.c").write_text(source)
+    module, fuzzer, corpus = directory / "walk.abi3.so", directory / "fuzzer.so", directory / "corpus"
+    (directory / "walk.c").write_text(source)
     flags = ["-O1", "-g", "-fsanitize=fuzzer-no-link,address,undefined", "-fno-sanitize-recover=all", f"-I{INCLUDE}"]
-    subprocess.run([clang, *flags, "-shared", "-fPIC", directory / "_walk.c", "-o", module], check=True)
+    subprocess.run([clang, *flags, "-shared", "-fPIC", directory / "walk.c", "-o", module], check=True)
     whole = ["-Wl,--whole-archive", runtime(clang, "fuzzer_no_main", ".a"), "-Wl,--no-whole-archive"]
     subprocess.run([clang, "-shared", *whole, "-lstdc++", "-lm", "-o", fuzzer], check=True)
     corpus.mkdir()

@@ -38,7 +38,7 @@ def unpacked(tmp_path_factory):
 
 
 def test_the_source_distribution_has_the_source_and_no_binary(unpacked):
-    assert [path.name for path in unpacked.rglob("_walk.*")] == ["_walk.c"]
+    assert [path.name for path in unpacked.rglob("records/scan/walk.*")] == ["walk.c"]
 
 
 def test_with_a_compiler_the_wheel_has_the_module(wheel, environment):

@@ -11,8 +11,8 @@ from hatch_build import compile_walk
 from tests.support.paths import ROOT
 from tests.support.prerequisites import unavailable
 
-MODULE = "odradek/log/records/_walk.abi3.so"
-SOURCE = ROOT / "log" / "records" / "_walk.c"
+MODULE = "odradek/log/records/scan/walk.abi3.so"
+SOURCE = ROOT / "log" / "records" / "scan" / "walk.c"
 INCLUDE = Path(sysconfig.get_path("include"))
 
 
@@ -25,14 +25,14 @@ def compiled(tmp_path_factory, flags=""):
     """The module, which the workers of one run share. A compiler warning is an error here."""
     require_compiler()
     own = tmp_path_factory.getbasetemp()
-    target = (own.parent if "PYTEST_XDIST_WORKER" in os.environ else own) / f"_walk{flags}.abi3.so"
+    target = (own.parent if "PYTEST_XDIST_WORKER" in os.environ else own) / f"walk{flags}.abi3.so"
     if not target.exists():
         built = tmp_path_factory.mktemp("walk") / target.name
         with mock.patch.dict(os.environ, CC="cc", CFLAGS=f"-Wall -Wextra -Werror {flags}"):
             failure = compile_walk(SOURCE, built)
         assert failure is None, failure
         built.replace(target)
-    spec = spec_from_file_location("_walk", target)
+    spec = spec_from_file_location("walk", target)
     module = module_from_spec(spec)
     spec.loader.exec_module(module)
     return module

@@ -1,6 +1,6 @@
 /* Reads many stored batches in one call, and returns columns of facts. It keeps no state and decides nothing.
  *
- * `_walk.c` includes this file. `log.records._bulk` describes the functions, and `_python_bulk` is their twin.
+ * `walk.c` includes this file. `log.records._bulk` describes the functions, and `_python_bulk` is their twin.
  */
 
 #define SCAN_BYTES (256 * 1024)

@@ -50,7 +50,7 @@ from odradek.log.records.stored_checks import verified
 IN_TRANSACTION: Final = TRANSACTIONAL_MASK | CONTROL_MASK
 _COLUMNS: Final = ROW.size // 8
 
-native: Any = import_module("odradek.log.records._walk") if IS_NATIVE else None
+native: Any = import_module("odradek.log.records.scan.walk") if IS_NATIVE else None
 if not hasattr(native, "enter_keys"):  # a checkout may have the module of an earlier commit
     native = python_bulk
 

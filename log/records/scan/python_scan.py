@@ -1,4 +1,4 @@
-"""The scan of a batch in Python, for installations without the C module `_walk`."""
+"""The scan of a batch in Python, for installations without the C module `walk`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The record walk in Python, for installations without the C module `_walk`.
+"""The record walk in Python, for installations without the C module `walk`.
 
 The leader must look at every record of a batch from a client, and in plain Python that costs about a microsecond a
 record. Producers mostly send records of equal shape, so where records seem to have the same size the walk tries a

@@ -1,4 +1,4 @@
-"""Selects who reads the bytes of produced batches: the C module `_walk` if it was built, otherwise Python.
+"""Selects who reads the bytes of produced batches: the C module `walk` if it was built, otherwise Python.
 
 `summarize(data, count, start, end)` validates the `count` records that must fill `data[start:end]` exactly. It returns
 the fields of `log.records.record_walk.WalkResult` as a plain tuple, and raises InvalidRecordError for a malformed
@@ -34,7 +34,7 @@ Follow = Callable[[bytes, int, int, int, int, int], tuple[int, int]]
 Split = Callable[[Any, int, bool, bool, int], Any]
 
 _SWITCH = "ODRADEK_NO_EXTENSIONS"
-_MODULE = "odradek.log.records._walk"
+_MODULE = "odradek.log.records.scan.walk"
 
 
 def _select() -> tuple[Summarize, Scan, Split | None, Follow | None, str | None]:

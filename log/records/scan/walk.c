@@ -709,7 +709,7 @@ static PyObject *split(PyObject *module, PyObject *const *args, Py_ssize_t nargs
     return Py_NewRef(body.entries_left < 0 ? Py_False : Py_None);
 }
 
-#include "_bulk.c"
+#include "bulk.c"
 
 static PyObject *imported(const char *module_name, const char *name)
 {
@@ -768,7 +768,7 @@ static PyModuleDef_Slot slots[] = {{Py_mod_exec, exec_module}, {0, NULL}};
 
 static PyModuleDef definition = {
     PyModuleDef_HEAD_INIT,
-    .m_name = "odradek.log.records._walk",
+    .m_name = "odradek.log.records.scan.walk",
     .m_doc = "The reading of Produce requests and stored batches in C.",
     .m_size = sizeof(State),
     .m_methods = methods,
@@ -777,7 +777,7 @@ static PyModuleDef definition = {
     .m_free = free_module,
 };
 
-PyMODINIT_FUNC PyInit__walk(void)
+PyMODINIT_FUNC PyInit_walk(void)
 {
     return PyModuleDef_Init(&definition);
 }

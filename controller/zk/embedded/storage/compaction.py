@@ -1,4 +1,4 @@
-"""``python -m odradek.controller.zk.embedded.storage.compaction DIR``: a snapshot out of files that nobody writes any more.
+"""A helper process, run by `python -m` with a directory: a snapshot out of files that nobody writes any more.
 
 A process of its own beside the server, so that the server never stands still for a snapshot. What is newest in the
 directory belongs to the server; the rest becomes one snapshot. Killed at any moment it leaves the state as it was.

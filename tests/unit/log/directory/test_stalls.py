@@ -357,7 +357,7 @@ ON_FILES = """
 """
 UNWATCHED = {
     # Not in a running broker, or not in a log directory.
-    "odradek/platform/disk.py", "log/tools", "log/remote", "log/records", "odradek/platform/limited_process.py", "odradek/platform/helper_process.py",
+    "log/tools", "log/remote", "log/remote/leader", "log/remote/store", "log/records",
     "log/cleaner/process.py", "log/partition/conversion_process.py", "log/files/spare_descriptors.py",
     "log/directory/identity.py", "log/directory/files.py", "log/recovery/log_dir_loading.py",
     "log/recovery/strays.py",

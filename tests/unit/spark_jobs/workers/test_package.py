@@ -34,7 +34,7 @@ def test_the_zip_is_enough_to_read(tmp_path: Path) -> None:
 
 
 def test_the_zip_is_pure_python(tmp_path: Path, monkeypatch) -> None:
-    records = ["odradek/log/records/" + name for name in ("_summary.py", "_walk.c", "_walk.abi3.so")]
+    records = ["odradek/log/records/scan/" + name for name in ("summary.py", "walk.c", "walk.abi3.so")]
     for name in ("odradek/__init__.py", "odradek/spark_jobs/__init__.py", *package.MODULES, *records):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch()
