@@ -12,9 +12,16 @@ if __name__ == "__main__":
 
     for name in ("worker", "sql.worker.plan_data_source_read", "sql.worker.write_into_data_source"):
         importlib.import_module(f"pyspark.{name}")
-    reading = ("source", "_reading.stream", "_reading.batch", "fetcher", "decode.decoder")
-    for name in (*reading, "_writing.sink", "schemas.apply"):
-        importlib.import_module(f"odradek.spark_jobs.{name}")
+    for name in (
+        "odradek.spark_jobs.source",
+        "odradek.spark_jobs.connector.reading.stream",
+        "odradek.spark_jobs.connector.reading.batch",
+        "odradek.spark_jobs.connector.fetcher",
+        "odradek.spark_jobs.records.decoder",
+        "odradek.spark_jobs.connector.writing.sink",
+        "odradek.spark_jobs.schemas.decoding",
+    ):
+        importlib.import_module(name)
     importlib.import_module("pandas")  # Arrow imports it for the first array that is built from Python values
     freeze_imports()  # a collection in a worker would copy every page
     daemon.manager()

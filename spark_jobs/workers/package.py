@@ -17,7 +17,7 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-PACKAGES = ("_platform", "client", "log", "network", "schemas", "spark_jobs", "timer")
+PACKAGES = ("client", "log", "network", "platform", "schemas", "spark_jobs", "timer")
 MODULES = ("pyspark_odradek.py", "pyspark_odradek_segments.py")
 _FUTURE = b"from __future__ import annotations\n"
 # No installer has checked the zip's Python or its libraries.
@@ -59,7 +59,7 @@ exec {python} "$@"
 
 def build_zip(target: Path) -> int:
     """Write the zip and return how many files are in it."""
-    package = Path(__file__).absolute().parents[1]
+    package = Path(__file__).absolute().parents[2]
     paths = [path for name in PACKAGES for path in (package / name).rglob("*") if path.is_file()]
     paths = [path for path in paths if path.suffix not in _LEFT_OUT and "__pycache__" not in path.parts]
     paths += [package.parent / name for name in MODULES]

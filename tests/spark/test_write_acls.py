@@ -91,7 +91,7 @@ def test_what_a_release_has_half_committed_is_replayed_exactly(spark, writer, tm
     writer.grant(prefix.format(writer.topic))
     options = {**writer.options, "odradek.replay.check": check}
     release, halted = source_of(CLAIMS_RELEASE, tmp_path / "release"), tmp_path / "halted"
-    with (release / "spark_jobs/connector/writing/effectively_once.py").open("a") as module:
+    with (release / "spark_jobs/_writing/effectively_once.py").open("a") as module:
         module.write(HALT.format(batch=batch, file=str(halted)))
     with running(tmp_path, kind, options, source=release) as program:
         program.run_until(halted.exists)
