@@ -1,4 +1,4 @@
-"""Records which test ran when, for the reports of `odradek.pytest_plugin.left_members`. pytest imports this at every start."""
+"""Records which test ran when, for the reports of `left_members`. pytest imports this at every start."""
 
 from __future__ import annotations
 

@@ -3,4 +3,4 @@
 import sys
 from pathlib import Path
 
-ODRADEK = (sys.executable, "-P", str(Path(__file__).absolute().parents[1] / "__main__.py"))
+ODRADEK = (sys.executable, "-P", str(Path(__file__).absolute().parents[2] / "__main__.py"))

@@ -1,4 +1,4 @@
-"""The side of a pytest process that `odradek.pytest_plugin.chaos.sessions` has started, and of its pytest-xdist workers."""
+"""The side of a pytest process that `sessions` has started, and of its pytest-xdist workers."""
 
 from __future__ import annotations
 

@@ -137,7 +137,7 @@ def _watched(process: subprocess.Popen[bytes], directory: Path) -> Iterator[None
     """End the process when the block ends, or when this process dies."""
     guard = subprocess.Popen(
         [sys.executable, "-m", session_watchdog.__name__, str(process.pid), str(directory)],
-        cwd=Path(session_watchdog.__file__).parents[2],  # it finds this package there, however pytest has found it
+        cwd=Path(session_watchdog.__file__).parents[3],  # it finds Odradek there, however pytest has found it
         stdin=subprocess.PIPE,
         stdout=subprocess.DEVNULL,
         start_new_session=True,
