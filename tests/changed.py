@@ -19,35 +19,33 @@ _PAGES = (
 _REQUESTS = f"{_HOUSE} unit/benchmarks/test_request_path.py contract"
 _NAMES = "installation/test_interface.py"
 _PROTOCOL = f"{_REQUESTS} unit/broker unit/network site"
-_CLUSTERS = "unit/test_*.py unit/dev cluster"
+_CLUSTERS = "unit/test_*.py unit/dev unit/platform unit/processes unit/testing cluster"
 _CHAOS = f"{_CLUSTERS} cluster/test_chaos*.py cluster/test_readme.py"
 COVERED_BY = {
     "": ".",
     "README.md": f"{_PAGES} cluster/test_readme.py",
-    "benchmarks/": "unit/test_*.py",
+    "benchmarks/": "unit/benchmarks",
     "broker/": f"{_REQUESTS} unit/broker simulation",
     "broker/api/": f"{_PROTOCOL} simulation",
     "broker/config/": f"{_REQUESTS} {_NAMES} unit/broker simulation",
     "broker/console/": f"{_HOUSE} {_NAMES} unit/broker/console",
-    "broker/coordinators/groups/": f"{_REQUESTS} unit/broker/coordinators/groups unit/broker/requests clients simulation",
+    "broker/coordinators/": f"{_REQUESTS} unit/broker/coordinators unit/broker/requests clients simulation",
     "broker/replication/": f"{_REQUESTS} unit/broker cluster simulation",
     "controller/": f"{_HOUSE} unit/controller cluster simulation",
-    "docker/": "unit/container unit/container/test_manifests.py site",
+    "docker/": "unit/container site",
     "docs/": _PAGES,
     "examples/": "site installation/test_example.py",
     "log/": f"{_REQUESTS} unit/log unit/broker/replication simulation",
     "network/": f"{_REQUESTS} unit/network",
     "network/protocol/": _PROTOCOL,
     "odradek/": _CLUSTERS,
-    "odradek/pytest_plugin/chaos/": _CHAOS,
     "odradek/platform/": f"{_CLUSTERS} {_REQUESTS} unit/log unit/network unit/cli",
     "odradek/registry/": f"{_HOUSE} registry",
     "odradek/cli/": f"{_HOUSE} {_NAMES} unit/cli contract/test_*command*.py",
-    "odradek/container/": f"{_HOUSE} unit/container",
     "odradek/client/": f"{_HOUSE} unit/client client",
     "odradek/container/": f"{_HOUSE} unit/container",
     "odradek/dev/faults/": f"{_CHAOS} cluster/test_injected_faults.py",
-    "odradek/pytest_plugin/__init__.py": _CHAOS,
+    "odradek/pytest_plugin/": _CHAOS,
     "odradek/schemas/": f"{_HOUSE} unit/schemas unit/spark_jobs",
     "spark_jobs/": f"{_HOUSE} {_NAMES} unit/spark_jobs spark contract/test_spark_*.py",
     "tests/golden/": ".",
@@ -63,13 +61,12 @@ LONG_SUITES = {
     "broker/ controller/ log/ network/ spark_jobs/ timer/ odradek/schemas/": "generated",
     "broker/ controller/ log/ timer/": "cluster simulation",
     "broker/ network/": "contract",
-    "controller/ broker/replication/ broker/coordinators/ broker/coordinators/groups/ broker/share_partitions/ broker/coordinators/transactions/":
-        "mixed campaign",
-    "broker/api/ broker/requests/ broker/requests/ network/protocol/ network/client/ odradek/client/":
+    "controller/ broker/replication/ broker/coordinators/ broker/share_partitions/": "mixed campaign",
+    "broker/api/ broker/requests/ network/protocol/ network/client/ odradek/client/":
         "clients differential applications",
     "log/ network/": "bulk fallback reference faults fuzz",
-    "odradek/platform/disk.py log/directory/ log/files/ network/server/ odradek/dev/ odradek/processes/": "macos windows",
-    "odradek/platform/ tests/windows/": "windows",
+    "odradek/platform/ log/directory/ log/files/ network/server/ odradek/dev/ odradek/processes/": "macos windows",
+    "tests/windows/": "windows",
     "broker/tiering/ log/remote/ odradek/cli/remote/": "tiering",
     "controller/zk/": "zookeeper",
     "broker/console/": "console",
@@ -80,7 +77,6 @@ LONG_SUITES = {
     "spark_jobs/ odradek/schemas/": "spark spark-tables spark-versions",
     "spark_jobs/": "clients",
     "docker/ odradek/container/": "container docker migration",
-    "odradek/container/": "container",
     "compose.yaml .dockerignore docker/ docs/start/compose.md": "first-hour",
     "README.md docs/ docker/monitoring/": "operations site",
     "pyproject.toml hatch_build.py .editable tests/constraints.txt": "dependencies installation",

@@ -8,7 +8,9 @@ from __future__ import annotations
 import ast
 import functools
 import gc
+import graphlib
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -92,44 +94,37 @@ def _by_path(name: str) -> str:
     return inner if inner.split(".")[0] in PACKAGES else name
 
 
-def circles(modules: dict[str, Module]) -> set[frozenset[str]]:
-    """Groups of modules that reach each other through imports (Tarjan's strongly connected components, without
-    recursion)."""
-    index: dict[str, int] = {}
-    low: dict[str, int] = {}
-    stack: list[str] = []
-    on_stack: set[str] = set()
-    found: set[frozenset[str]] = set()
-    for root in modules:
-        if root in index:
-            continue
-        work = [(root, iter(sorted(modules[root].imports)))]
-        index[root] = low[root] = len(index)
-        stack.append(root)
-        on_stack.add(root)
-        while work:
-            name, targets = work[-1]
-            for target in targets:
-                if target not in index:
-                    index[target] = low[target] = len(index)
-                    stack.append(target)
-                    on_stack.add(target)
-                    work.append((target, iter(sorted(modules[target].imports))))
-                    break
-                if target in on_stack:
-                    low[name] = min(low[name], index[target])
-            else:
-                work.pop()
-                if work:
-                    low[work[-1][0]] = min(low[work[-1][0]], low[name])
-                if low[name] == index[name]:
-                    start = stack.index(name)
-                    component = frozenset(stack[start:])
-                    on_stack -= component
-                    del stack[start:]
-                    if len(component) > 1:
-                        found.add(component)
+def entries(modules: dict[str, Module]) -> dict[str, set[str]]:
+    """The names of the modules and subfolders in each folder."""
+    found = defaultdict(set)
+    for name in modules:
+        while "." in name:
+            name, _, entry = name.rpartition(".")
+            found[name].add(entry)
     return found
+
+
+def circles(modules: dict[str, Module]) -> set[frozenset[str]]:
+    """Groups that reach each other through imports: of modules, and of the entries of one folder."""
+    siblings = defaultdict(set)
+    for name, module in modules.items():
+        for target in module.imports:
+            here, there = name.split("."), target.split(".")
+            shared = next((at for at, (a, b) in enumerate(zip(here, there, strict=False)) if a != b), 0)
+            if shared:
+                siblings[".".join(here[: shared + 1])].add(".".join(there[: shared + 1]))
+    return {*_cycles({name: module.imports for name, module in modules.items()}), *_cycles(siblings)}
+
+
+def _cycles(graph: dict[str, set[str]]) -> Iterator[frozenset[str]]:
+    while True:
+        try:
+            graphlib.TopologicalSorter(graph).prepare()
+            return
+        except graphlib.CycleError as error:
+            cycle = frozenset(error.args[1])
+        yield cycle
+        graph = {name: targets for name, targets in graph.items() if name not in cycle}
 
 
 def private_imports(modules: dict[str, Module]) -> set[str]:

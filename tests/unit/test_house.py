@@ -1,20 +1,21 @@
 """The rules of docs/development/architecture.md, read off the source.
 
-Where the code does not keep a rule yet, the place stands in a list here. The lists only shrink: a place that is not in
-its list fails, and so does an entry that is no longer true.
+A place that is missing from one of the lists here fails, and so does an entry that is no longer true.
 """
 
 from __future__ import annotations
 
+import ast
 import sys
 from collections import Counter
+from pathlib import PurePosixPath
 
 import pytest
 
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API
-from tests.support.house import ROOT, Module, calls, circles, long_functions, parse, private_imports, product
+from tests.support.house import ROOT, Module, calls, circles, entries, long_functions, parse, private_imports, product
 
 _BASE = ("timer", "odradek.platform")
 _LIBRARIES = (*_BASE, "network", "log", "odradek.client", "odradek.schemas")
@@ -23,9 +24,9 @@ _DAEMON = (*_LIBRARIES, "controller", "broker")
 BELOW: dict[str, tuple[str, ...]] = {
     "timer": (),
     "odradek.platform": ("timer",),
-    "network": (*_BASE, "log._disk", "log.files._page_cache"),
+    "network": _BASE,
     "log": _BASE,
-    "controller": (*_BASE, "network", "log.topic_partition", "log._disk"),
+    "controller": (*_BASE, "network", "log.topic_partition"),
     "odradek.client": (*_BASE, "network", "log"),
     "odradek.schemas": (*_BASE, "network"),
     "broker": (*_LIBRARIES, "controller"),
@@ -38,55 +39,18 @@ BELOW: dict[str, tuple[str, ...]] = {
     "odradek": (*_DAEMON, "odradek.dev", "odradek.cli"),
     "odradek.testing": (*_DAEMON, "odradek.dev", "odradek.container", "odradek"),
 }
-"""The layers and modules that each layer may import. `odradek` is its own modules, `_calls` and `_chaos`."""
+"""What each layer may import. `odradek` stands for the rest: `Cluster`, the pytest plugin and `__main__`."""
 
-CORE = ("broker", "controller", "log", "network", "timer")
+MOST_ENTRIES = 20
+TABLES = {"broker.api", "network.protocol.messages"}
+"""These folders have one file for each API, and so more entries than others may have."""
 
-ORDERS = {
-    "network": """
-        version addresses _hosts allocator _input_limits json_text small_file text_files plugins java_regex http_client
-        _bind_errors _sockets protocol sasl tls oauth config_providers client server
-    """,
-    "log": """
-        topic_partition errors java_values config _disk _coalesced background helper_process _limited_process
-        records files _directory producers partition cleaner management _remote tools
-    """,
-    "broker": """
-        _lock_order linear_regex internal_topic_names gauge_family metrics registration _departure stopping stop_signals
-        _succession _client_errors watchdog config _broker_ids logging cluster security quotas replication _tiering
-        coordinator fetching share groups transactions topics http telemetry admin requests api turns server_settings
-        server_gauges descriptor_budget start_failures _exit_codes _command_line assembly console server server_process
-    """,
-    "broker.replication": """
-        results metrics purgatories isr _replica partition_environment partition _availability partitions _throttling
-        _leader waiting _leader_appender _repair follower log_dirs _health replica_manager become_leader_or_follower
-    """,
-    "spark_jobs": """
-        _archives _libraries _garbage _timestamps locations _options option_table compat _loops worker decode encode
-        _settings _offsets _kept_clients cluster fetcher _remote _reading _writing _pyspark segments source lag
-        lag_metrics package schemas _driver mirror tables backup jobs history daemon
-    """,
-    "odradek.cli": """
-        _terminal _connection _services _schemas _replicas _logs _admin _groups _records _remote completion spark main
-        _kafka_tools reference_page rolling wait
-    """,
-    "odradek.cluster": "advice values waiting fault started records groups",
-    "odradek.pytest_plugin.chaos": """
-        settings attempts clusters injections bodies search texts commands planned watchdog sessions seeds plugin
-    """,
-}
-"""The subpackages and modules of a package: each imports only those before it."""
-
-LOOSE = {"broker/replication": 10, "odradek/cli": 20, "spark_jobs": 20}
-"""The most modules that a folder may have outside its subpackages."""
-
-CIRCLES: list[set[str]] = []
-"""Files that reach each other: none."""
+NO_JOB = {"common", "misc", "util", "utils"}
 
 THREADS = {
     # Where threads live: every loop around a step, the loops of the network (those of an acceptor and a processor are
     # event loops, those of the handler pool count their idle time and end one by one), and pools.
-    "odradek/dev/children/parent.py": 1,  # a child watches the pipe of its parent before anything else of ours is imported
+    "odradek/dev/children/parent.py": 1,  # a child watches its parent's pipe before anything else of ours is imported
     "odradek/platform/windows/children.py": 1,  # the same for the parent's request to stop
     "timer/worker.py": 1,
     "network/client/any_broker.py": 1,  # a silent broker must not keep the blocking client from asking another
@@ -140,8 +104,8 @@ USES = {"clock": CLOCK, "thread": THREADS, "chance": CHANCE, "source of chance":
 
 LINES = 70
 LONG = {
-    "log.records._python_walk._walk": "the fields of a record unrolled: a call for each would double its time",
-    "spark_jobs.decode.walk.walk_records": "the same loop for the compiler of loops, which LLVM makes one of",
+    "log.records.scan.python_walk._walk": "the fields of a record unrolled: a call for each would double its time",
+    "spark_jobs.records.decode_loop.walk_records": "the same loop for the compiler of loops, which LLVM makes one of",
 }
 
 
@@ -159,19 +123,24 @@ def outside_floors(modules: dict[str, Module]) -> set[tuple[str, str]]:
     }
 
 
-def against_order(modules: dict[str, Module], package: str) -> set[tuple[str, str]]:
-    """(importer, imported) of every import within a package of a later subpackage."""
-    order = ORDERS[package].split()
-    ranks = {
-        name: order.index(name.removeprefix(f"{package}.").split(".")[0])
-        for name in modules
-        if name.startswith(f"{package}.")
-    }
+def large_folders(modules: dict[str, Module]) -> set[str]:
+    return {folder for folder, names in entries(modules).items() if len(names) > MOST_ENTRIES}
+
+
+def badly_named(modules: dict[str, Module]) -> set[str]:
+    """Paths with a leading underscore, or with a name that says no job."""
     return {
-        (name, target)
-        for name, rank in ranks.items()
-        for target in modules[name].imports
-        if ranks.get(target, 0) > rank
+        module.path
+        for module in modules.values()
+        for part in module.path.removesuffix(".py").split("/")
+        if part in NO_JOB or (part.startswith("_") and part not in ("__init__", "__main__"))
+    }
+
+
+def undescribed(modules: dict[str, Module]) -> set[str]:
+    """Folders whose `__init__.py` has no docstring."""
+    return {
+        folder for folder in entries(modules) if folder not in modules or not ast.get_docstring(modules[folder].tree)
     }
 
 
@@ -190,26 +159,29 @@ class TestProduct:
     def test_no_import_leaves_its_floor_but_downwards(self) -> None:
         assert outside_floors(product()) == set()
 
-    @pytest.mark.parametrize("package", ORDERS)
-    def test_subpackages_import_in_one_direction(self, package: str) -> None:
-        assert against_order(product(), package) == set()
+    def test_the_entries_of_a_folder_import_in_one_direction(self) -> None:
+        assert circles(product()) == set()
 
-    @pytest.mark.parametrize("folder", LOOSE)
-    def test_few_modules_are_loose(self, folder: str) -> None:
-        loose = [path.name for path in (ROOT / folder).glob("*.py") if path.name != "__init__.py"]
-        assert 0 < len(loose) <= LOOSE[folder]
+    def test_only_the_tables_of_apis_are_large_folders(self) -> None:
+        assert large_folders(product()) == TABLES
+
+    def test_every_path_is_public_and_names_a_job(self) -> None:
+        assert badly_named(product()) == set()
+
+    def test_every_folder_says_its_job(self) -> None:
+        assert undescribed(product()) == set()
+
+    def test_the_unit_tests_mirror_the_product(self) -> None:
+        """`tests/unit/cli` tests `odradek/cli`, and `tests/unit/tooling` the tools of the tests themselves."""
+        unit = ROOT / "tests" / "unit"
+        folders = {PurePosixPath(file.parent.relative_to(unit)) for file in unit.rglob("test_*.py")}
+        assert {str(each) for each in folders if not (ROOT / "odradek" / each).is_dir()} == {"benchmarks", "tooling"}
 
     def test_loggers_are_named_explicitly(self) -> None:
         """Logger names are public: they have no `odradek.` prefix, and stay when a module moves."""
         assert [
             each.path for each in product().values() if "getLogger(__name__)" in (ROOT / each.path).read_text()
         ] == []
-
-    def test_circles_of_files_are_those_that_are_known(self) -> None:
-        found = {" ".join(sorted(circle)) for circle in circles(product())}
-        known = {" ".join(sorted(circle)) for circle in CIRCLES}
-        assert not found - known, "a new circle, or one that has other files than the list says"
-        assert not known - found, "a circle that is gone has to leave the list"
 
     def test_no_module_imports_a_private_name(self) -> None:
         """ruff checks the members of objects (SLF001), but not imports."""
@@ -300,42 +272,31 @@ class TestRules:
         modules = parse([(f"{importer.replace('.', '/')}.py", source), (f"{target.replace('.', '/')}.py", "")])
         assert outside_floors(modules) == {(importer, target)}
 
-    def test_an_import_against_the_order_of_the_broker_is_found(self) -> None:
-        modules = parse(
-            [
-                ("broker/server/broker_server.py", "from odradek.broker.console import b"),
-                ("broker/console/b.py", "if TYPE_CHECKING:\n    from odradek.broker.server.broker_server import A"),
-            ]
-        )
-        assert against_order(modules, "broker") == {("broker.console.b", "broker.server")}
-
-    def test_an_import_against_the_order_of_the_network_is_found(self) -> None:
+    def test_a_circle_of_folders_is_found_although_no_modules_form_one(self) -> None:
         modules = parse(
             [
                 ("network/protocol/a.py", "if TYPE_CHECKING:\n    from odradek.network.server.d import D"),
-                ("network/tls/b.py", "def f():\n    from odradek.network.client import c"),
-                ("network/client/c.py", "import odradek.network.tls.b"),
-                ("network/server/d.py", "import odradek.network.protocol.a"),
+                ("network/protocol/b.py", ""),
+                ("network/client.py", "import odradek.network.protocol.b"),
+                ("network/server/c.py", "def f():\n    from odradek.network import client"),
+                ("network/server/d.py", ""),
             ]
         )
-        assert against_order(modules, "network") == {
-            ("network.protocol.a", "network.server.d"),
-            ("network.tls.b", "network.client.c"),
-        }
+        assert circles(modules) == {frozenset({"network.protocol", "network.server", "network.client"})}
 
-    def test_an_import_against_the_order_of_the_log_is_found(self) -> None:
-        modules = parse(
-            [
-                ("log/records/a.py", "from odradek.log.files.b import B"),
-                ("log/files/b.py", "import odradek.log.records.a"),
-                ("log/cleaner/c.py", "def f():\n    from odradek.log.management import d"),
-                ("log/management/d.py", "import odradek.log.cleaner.c"),
-            ]
-        )
-        assert against_order(modules, "log") == {
-            ("log.records.a", "log.files.b"),
-            ("log.cleaner.c", "log.management.d"),
-        }
+    def test_a_subfolder_counts_as_one_entry(self) -> None:
+        full = [(f"log/m{number}.py", "") for number in range(MOST_ENTRIES - 1)]
+        full += [("log/__init__.py", ""), ("log/inner/a.py", ""), ("log/inner/b.py", "")]
+        assert large_folders(parse(full)) == set()
+        assert large_folders(parse([*full, ("log/another/a.py", "")])) == {"log"}
+
+    def test_bad_names_are_found_at_any_depth(self) -> None:
+        bad = {"log/_a.py", "log/_b/c.py", "log/util.py", "log/common/d.py"}
+        assert badly_named(parse((path, "") for path in {*bad, "log/__init__.py", "log/__main__.py"})) == bad
+
+    def test_a_folder_without_a_docstring_is_found(self) -> None:
+        sources = [("log/__init__.py", '"Logs."'), ("log/a/__init__.py", ""), ("log/a/b.py", ""), ("log/c/d.py", "")]
+        assert undescribed(parse(sources)) == {"log.a", "log.c"}
 
     def test_circles_are_found_whole_and_apart(self) -> None:
         modules = parse(

@@ -44,7 +44,7 @@ def test_a_file_selects_its_tests(name, expected):
         ("tests/simulation/test_planted.py", "tests/simulation/test_planted.py"),
         ("README.md", "tests/cluster/test_readme.py"),
         ("CONTRIBUTING.md", "tests/site"),
-        ("odradek/_chaos/gone.py", "tests/cluster/test_chaos_options.py"),
+        ("odradek/pytest_plugin/gone.py", "tests/cluster/test_chaos_options.py"),
         ("odradek/cli/main.py", "tests/installation/test_interface.py"),
         ("broker/config/keys/topic.py", "tests/installation/test_interface.py"),
         ("network/protocol/api.py", "tests/unit/broker"),
@@ -67,7 +67,7 @@ def test_the_table_of_long_suites_has_every_suite_and_only_paths_that_exist():
     ("name", "expected"),
     [
         ("controller/zk/gone.py", "generated cluster mixed zookeeper campaign simulation"),
-        ("odradek/_chaos/gone.py", "cluster installation"),
+        ("odradek/pytest_plugin/gone.py", "cluster installation"),
         ("tests/cluster/test_tls_mixed.py", "mixed"),
         ("tests/docker/migration.py", "docker migration"),
         ("tests/unit/tooling/test_tiers.py", ""),
