@@ -48,7 +48,7 @@ beside_mypy = @failed=; { $(MYPY); } >$(VENV)/mypy.log 2>&1 & $(1) || failed=pyt
 TIMES := --durations=15
 SINCE ?= HEAD
 UNIT_TESTS = $(call size,small) $(PYTEST) --tier default tests/unit
-FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*.py) tests/unit/log/partition/test_partition_log.py
+FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/partition/test_*append*.py) tests/unit/log/partition/test_partition_log.py
 # Each of these targets runs one folder of tests, whatever their tiers. The help offers `make test-long` instead.
 SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
