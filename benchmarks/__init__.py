@@ -1,1 +1,4 @@
-"""Benchmarks: each runs as ``python -m benchmarks.NAME`` with ``--quick`` and ``--json``."""
+"""Benchmarks, in folders by the question that they answer. Each runs as `python -m benchmarks.FOLDER.NAME`.
+
+`matrix`, `request_path` and `suite` are programs themselves, and `method` has what the benchmarks share.
+"""

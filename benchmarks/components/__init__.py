@@ -1,2 +1,1 @@
-"""What does one component cost by itself: the log, the protocol, the timer, a coordinator, ZooKeeper or the registry?
-"""
+"""What does one component cost by itself, such as the log, the protocol, the timer, a coordinator or ZooKeeper?"""

@@ -3,8 +3,8 @@
     python -m benchmarks.components.group_load [--quick] [--json] [--targets odradek,kafka] [--rounds N] [--only TEXT]
 
 The 100 members have a connection each and share 1,000 partitions. The time runs from the first JoinGroup to the last
-assignment, and includes a `group.initial.rebalance.delay.ms` of 300 ms. `benchmarks.components.groups` measures the same inside
-Odradek's coordinator, and `benchmarks.throughput.small_requests` measures offset commits.
+assignment, and includes a `group.initial.rebalance.delay.ms` of 300 ms. `benchmarks.components.groups` measures the
+same inside Odradek's coordinator, and `benchmarks.throughput.small_requests` measures offset commits.
 """
 
 from __future__ import annotations

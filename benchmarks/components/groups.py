@@ -64,7 +64,7 @@ from odradek.timer.scheduler import ManualScheduler
 from odradek.timer.timer import SystemTimer
 from tests.support.appends import append_as_leader
 
-DOCS = Path(__file__).resolve().parent.parent / "docs"
+DOCS = Path(__file__).resolve().parents[2] / "docs"
 PARTITION = TopicPartition("__consumer_offsets", 0)
 MEMBERS, PARTITIONS = 100, 1_000
 

@@ -45,7 +45,7 @@ from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 
 TP = TopicPartition("bench", 0)
-DOCS = Path(__file__).resolve().parent.parent / "docs"
+DOCS = Path(__file__).resolve().parents[2] / "docs"
 NOW = 1_700_000_000_000
 
 

@@ -1,4 +1,6 @@
-"""What checking a produced batch costs, and compaction. `python -m benchmarks.components.records [--quick] [--json] [--docs]`
+"""What checking a produced batch costs, and compaction.
+
+    python -m benchmarks.components.records [--quick] [--json] [--docs]
 
 Validation: the leader's whole check of one batch (header, checksum, every record, offsets written in place), beside its
 checksum alone and beside building every record, in the same run. Compaction: records a second through both passes of
@@ -34,13 +36,13 @@ from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 
 NOW = 1_700_000_000_000
-DOCS = Path(__file__).resolve().parent.parent / "docs"
+DOCS = Path(__file__).resolve().parents[2] / "docs"
 
 TEXT = """\
-`python -m benchmarks.components.records --docs` wrote this. A produced batch is checked as Kafka checks it: the header, its
-CRC-32C, and every record (its structure, its key on a compacted topic, its timestamp against the topic's limits and the
-batch's own maximum, its offset delta when the batch is compressed); then base offset and leader epoch are written in
-place. Plain Python needs one to two microseconds a record for that. Records of equal shape, which is what most
+`python -m benchmarks.components.records --docs` wrote this. A produced batch is checked as Kafka checks it: the header,
+its CRC-32C, and every record (its structure, its key on a compacted topic, its timestamp against the topic's limits and
+the batch's own maximum, its offset delta when the batch is compressed); then base offset and leader epoch are written
+in place. Plain Python needs one to two microseconds a record for that. Records of equal shape, which is what most
 producers send, are checked in runs instead: the columns of their length bytes are compared by strided slices, so a run
 costs some 0.02 microseconds a record and accepts exactly the same bytes. Where sizes differ, only the step from a
 record to the next is made one by one; the fields of all records, headers included, are parsed in lockstep. The last

@@ -1,4 +1,6 @@
-"""Does a timer's cost grow with the number of live timers? `python -m benchmarks.components.timer [--quick] [--json] [--plot]`
+"""Does a timer's cost grow with the number of live timers?
+
+    python -m benchmarks.components.timer [--quick] [--json] [--plot]
 
 Per operation, with 10^3 to 10^6 live timers of 30 s: add and cancel of a fresh timer; cancel of a random live timer
 and its replacement; add and expire. Beside the timing wheel run, in the same process, a heap with lazy deletion
@@ -28,7 +30,7 @@ from odradek.timer.timer import SystemTimer, TimerTask
 
 TIMEOUT_MS = 30_000
 OPERATIONS = ("add_cancel", "random_cancel", "add_expire")
-DOCS = Path(__file__).resolve().parent.parent / "docs"
+DOCS = Path(__file__).resolve().parents[2] / "docs"
 
 
 class Task(TimerTask):

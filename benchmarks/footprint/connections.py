@@ -2,7 +2,8 @@
 
     python -m benchmarks.footprint.connections [--quick] [--json] [--targets odradek,kafka] [--rounds N] [--only TEXT]
 
-Each connection sends one ApiVersions request and stays open. `benchmarks.throughput.small_requests` measures busy connections.
+Each connection sends one ApiVersions request and stays open. `benchmarks.throughput.small_requests` measures busy
+connections.
 """
 
 from __future__ import annotations

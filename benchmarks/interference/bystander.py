@@ -1,6 +1,7 @@
 """The latency of small requests while another client sends the most expensive legal ones.
 
-    python -m benchmarks.interference.bystander [--quick] [--json] [--targets odradek,pure,kafka] [--tree DIR] [--only TEXT]
+    python -m benchmarks.interference.bystander [--quick] [--json] [--targets odradek,pure,kafka] [--tree DIR]
+        [--only TEXT]
 
 Three bystanders each send a request every 5 ms: a Produce and a Fetch on another topic, and a Fetch on a partition that
 receives the expensive requests. The figure is the longest wait of each, and the target is under 100 ms. Every expensive

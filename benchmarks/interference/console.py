@@ -1,6 +1,7 @@
 """What the console costs, how fast it opens and how smoothly it scrolls, in Debian's Chromium.
 
-    python -m benchmarks.interference.console [--topics 1000] [--partitions 10] [--groups 100] [--brokers 3] [--trace FILE] [--quick]
+    python -m benchmarks.interference.console [--topics 1000] [--partitions 10] [--groups 100] [--brokers 3]
+        [--trace FILE] [--quick]
 
 Partitions have one replica: each takes three descriptors of its broker, and many systems give a process 20,000. CPU is
 that of the broker that serves the page and that of all others together, in percent of a core: with no page, with each

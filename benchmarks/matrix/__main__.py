@@ -1,5 +1,5 @@
 """Runs the workload matrix."""
 
-from benchmarks.matrix import main
+from benchmarks.matrix.command import main
 
 main()

@@ -9,11 +9,12 @@ where rates on a shared machine move by half. `us` is the smallest CPU time of m
 read at once, as a client that does not wait for answers sends them; `bytecodes` is how many instructions the
 interpreter executed for a request, which is the same in every run. `--top N` names the functions that executed most.
 `--check` only counts, on the embedded ZooKeeper, and ends with 1 and names what differs from
-`request_path.json`; `--store` renews that file (see `benchmarks.request_path.bytecode_bound`).
+`bytecodes.json`; `--store` renews that file (see `benchmarks.request_path.bytecode_bound`).
 
 Workloads: Produce of one record of 100 bytes (acks 1), Produce of 100 such records, Fetch of one such batch,
-OffsetCommit of one offset; and the turns of `benchmarks.request_path.turn_loads`, in which each connection has sent one request.
-`benchmarks.request_path.replicated_loads` adds a write and a commit with three replicas, on the leader and on a follower.
+OffsetCommit of one offset; and the turns of `benchmarks.request_path.turn_loads`, in which each connection has sent one
+request. `benchmarks.request_path.replicated_loads` adds a write and a commit with three replicas, on the leader and on
+a follower.
 """
 
 from __future__ import annotations
@@ -444,7 +445,3 @@ def main(arguments: Sequence[str] | None = None) -> None:
     for name, each in found.items():
         for function, count in list(each.functions.items())[: options.top]:
             console.print(f"{name}: {count:7.1f} {function}", markup=False, highlight=False)
-
-
-if __name__ == "__main__":
-    main()

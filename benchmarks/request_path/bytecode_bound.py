@@ -1,6 +1,6 @@
 """The stored bytecodes of a request, and what has changed since they were stored.
 
-`request_path.json` beside this file has, for each minor version of CPython (each compiles to other instructions), for
+`bytecodes.json` beside this file has, for each minor version of CPython (each compiles to other instructions), for
 each workload of `benchmarks.request_path` the bytecodes of every function. A change that makes a path longer or shorter
 stores them anew, on every version that the file has, and says both figures in its message:
 
@@ -14,7 +14,7 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-BOUND_FILE = Path(__file__).with_name("request_path.json")
+BOUND_FILE = Path(__file__).with_name("bytecodes.json")
 ALLOWED = 1.05
 """A count may grow by this factor, which is less than measured rates vary between runs."""
 _NAMED = 12

@@ -10,7 +10,8 @@ Three parts, of which ``--only`` chooses one:
 
 The last two tell seconds, and CPU seconds of Python, the JVM and its workers up to then: those hold on a busy machine.
 
-    python -m benchmarks.spark.cold_start [--only process|stream|example] [--script] [--rounds 3] [--broker odradek|kafka]
+    python -m benchmarks.spark.cold_start [--only process|stream|example] [--script] [--rounds 3]
+        [--broker odradek|kafka]
 """
 
 from __future__ import annotations

@@ -5,11 +5,12 @@
 
 The default parts take about 20 minutes on two quiet cores; `--parts` selects parts, including the slow ones that are
 left out by default. `--quick` takes about two minutes and only shows that everything runs. Each part is a module of
-this package with `--json`, and `benchmarks.method.rounds` describes the method. Results are kept as `result-TIME.json` in the
-directory, the page is `index.html` there: first what falls short of Kafka, then what has changed since the last stored
-run (or that of `--against`), then each part. The tables are also written as Markdown to `results.md` (or `--markdown`).
-`--docs` puts a summary into docs/performance/README.md and the rest into docs/development/microbenchmarks.md, unless a
-figure is invalid because the machine was busy. `--stored FILE --again` repeats the invalid or failed parts and cells.
+this package with `--json`, and `benchmarks.method.rounds` describes the method. Results are kept as `result-TIME.json`
+in the directory, the page is `index.html` there: first what falls short of Kafka, then what has changed since the last
+stored run (or that of `--against`), then each part. The tables are also written as Markdown to `results.md` (or
+`--markdown`). `--docs` puts a summary into docs/performance/README.md and the rest into
+docs/development/microbenchmarks.md, unless a figure is invalid because the machine was busy. `--stored FILE --again`
+repeats the invalid or failed parts and cells.
 
 Runs are compared by their ratios to Kafka in the same run, because machines and their other work differ between runs.
 A part that fails, or is not done in time, is named on the page, and so is a workload of one; the rest goes on, and the
@@ -196,7 +197,3 @@ def main() -> None:
         log("\n".join(f"{name} failed: {text}" for name, text in results.failures.items()))
     if results.failures or refused:
         sys.exit(1)
-
-
-if __name__ == "__main__":
-    main()

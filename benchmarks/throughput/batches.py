@@ -1,7 +1,7 @@
 """Throughput and server CPU of large batches, and the start time and memory of a broker.
 
-    python -m benchmarks.throughput.batches [--quick] [--json] [--targets odradek,kafka] [--brokers 1|3] [--rounds N] [--only TEXT]
-                                 [--seconds S] [--warm-up S] [--spare S]
+    python -m benchmarks.throughput.batches [--quick] [--json] [--targets odradek,kafka] [--brokers 1|3] [--rounds N]
+        [--only TEXT] [--seconds S] [--warm-up S] [--spare S]
 
 Four connections each use one partition, with one request in flight. A batch holds nearly 1 MB before compression, as
 librdkafka's do under load. It is built once, so the client does no work for a record. Every value is half random bytes

@@ -1,13 +1,14 @@
 """Throughput by size, codec, acks and partitions, latency at fixed rates, transactions, and reads that no cache has.
 
-    python -m benchmarks.throughput.client_load [--quick] [--json] [--targets sink,odradek,kafka] [--rounds N] [--only TEXT]
+    python -m benchmarks.throughput.client_load [--quick] [--json] [--targets sink,odradek,kafka] [--rounds N]
+        [--only TEXT]
 
-Client and targets are those of `benchmarks.throughput.data_path`. Each load changes records of 1 KB without a codec, to one
-partition, with acks=1; `benchmarks.throughput.batches` measures that baseline, 100-byte records, lz4 and zstd. Values are half
-random bytes, half zeros, so codecs have work. Latency is from handing a record over to its acknowledgement, of records
-that are due at even distances whether or not the last one has been acknowledged. A transaction has ten records and is
-committed before the next begins. Reads from a cold cache come after the system was told to forget the data files. The
-sink knows neither transactions nor files nor more than one partition.
+Client and targets are those of `benchmarks.throughput.data_path`. Each load changes records of 1 KB without a codec, to
+one partition, with acks=1; `benchmarks.throughput.batches` measures that baseline, 100-byte records, lz4 and zstd.
+Values are half random bytes, half zeros, so codecs have work. Latency is from handing a record over to its
+acknowledgement, of records that are due at even distances whether or not the last one has been acknowledged. A
+transaction has ten records and is committed before the next begins. Reads from a cold cache come after the system was
+told to forget the data files. The sink knows neither transactions nor files nor more than one partition.
 """
 
 from __future__ import annotations

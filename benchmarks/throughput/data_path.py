@@ -1,17 +1,17 @@
 """Produce and consume throughput of a broker with a real client, against Apache Kafka and a bare socket sink.
 
-    python -m benchmarks.throughput.data_path [--quick] [--json] [--targets sink,odradek,kafka] [--rounds N] [--data-dir DIR]
-                                  [--only TEXT] [--warm-up S] [--share X]
+    python -m benchmarks.throughput.data_path [--quick] [--json] [--targets sink,odradek,kafka] [--rounds N]
+        [--data-dir DIR] [--only TEXT] [--warm-up S] [--share X]
 
 The client is confluent-kafka (librdkafka) in this process; every target is a process of its own on the same machine, so
-rates compare with each other and not with other machines. Warm-up and rounds are those of `benchmarks.method.rounds`. A figure
-is the median of the rounds; beside every rate stand the CPU seconds that the server used for a GB (or, for one-record
-requests, the microseconds for a request). `ratio` is the rate over the sink's: the sink only reads and answers, so it
-is what this client and machine could reach at best.
+rates compare with each other and not with other machines. Warm-up and rounds are those of `benchmarks.method.rounds`. A
+figure is the median of the rounds; beside every rate stand the CPU seconds that the server used for a GB (or, for
+one-record requests, the microseconds for a request). `ratio` is the rate over the sink's: the sink only reads and
+answers, so it is what this client and machine could reach at best.
 
 Workloads: produce and consume 1000-byte and 100-byte records with default batching (acks=1), and one record a request
-with one and with four connections. The client limits most of these rates, so `make bench` runs `benchmarks.throughput.batches` and
-`benchmarks.throughput.small_requests` instead.
+with one and with four connections. The client limits most of these rates, so `make bench` runs
+`benchmarks.throughput.batches` and `benchmarks.throughput.small_requests` instead.
 """
 
 from __future__ import annotations

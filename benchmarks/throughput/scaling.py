@@ -5,9 +5,9 @@
 One topic without replicas whose partitions lie evenly on all brokers; one client process produces records of 1 KB to
 all partitions (acks=1) and reads them again; then a hundred connections, spread over the brokers, send one record a
 request with one under way, by a client that costs little, so that it is the brokers that have no more. Clusters take
-turns after the warm-up of `benchmarks.method.rounds`. Beside the rate stand the CPU seconds of all brokers for a GB, or the
-microseconds for a request, which a loaded machine changes less, and how many cores they used while it lasted: what is
-above 1 for one broker was done outside the interpreter's lock.
+turns after the warm-up of `benchmarks.method.rounds`. Beside the rate stand the CPU seconds of all brokers for a GB, or
+the microseconds for a request, which a loaded machine changes less, and how many cores they used while it lasted: what
+is above 1 for one broker was done outside the interpreter's lock.
 """
 
 from __future__ import annotations

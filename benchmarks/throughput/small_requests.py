@@ -1,7 +1,7 @@
 """Rate, server CPU and latency of requests that carry one 50-byte record or one offset.
 
-    python -m benchmarks.throughput.small_requests [--quick] [--json] [--targets odradek,kafka] [--rounds N] [--only TEXT]
-                                        [--seconds S] [--warm-up S] [--spare S]
+    python -m benchmarks.throughput.small_requests [--quick] [--json] [--targets odradek,kafka] [--rounds N]
+        [--only TEXT] [--seconds S] [--warm-up S] [--spare S]
 
 Every connection has one request in flight. `classic` clients send Produce 7 with acks=1, OffsetCommit 7 and Fetch 11.
 `modern` clients are idempotent and send Produce 11 with acks=all, OffsetCommit 9 and Fetch 17 with a session.

@@ -27,7 +27,7 @@ _KILOBYTES = 100
 """A response copies up to 64 KiB of records, and asks for no pages then."""
 _IMITATION = """
 import errno, os
-from odradek.platform import page_cache as _page_cache
+from odradek.platform import page_cache
 
 def preadv(fd, buffers, position, flags=0, real=os.preadv):
     if flags:
@@ -35,7 +35,7 @@ def preadv(fd, buffers, position, flags=0, real=os.preadv):
     return real(fd, buffers, position)
 
 os.preadv = preadv
-_page_cache._are_resident = lambda *arguments, real=_page_cache._are_resident: real(*arguments) and False
+page_cache._are_resident = lambda *arguments, real=page_cache._are_resident: real(*arguments) and False
 """
 
 

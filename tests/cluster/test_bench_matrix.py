@@ -5,9 +5,8 @@ import sys
 
 import pytest
 
-from benchmarks import matrix
 from benchmarks.interference import bystander
-from benchmarks.matrix import loads, measure
+from benchmarks.matrix import command, loads, measure
 from benchmarks.matrix.cells import cell_named
 from benchmarks.matrix.clusters import ODRADEK, USER, targets_of
 from benchmarks.matrix.command import QUICK_PLAN
@@ -136,7 +135,7 @@ def printed(main, arguments, monkeypatch, capsys):
 def test_the_command_measures_variants_and_writes_its_results(tmp_path, monkeypatch, capsys):
     output = tmp_path / "matrix.json"
     arguments = ["--targets", "odradek,pure", "--only", "commit-1-c2", "--latency", "--output", str(output)]
-    found = printed(matrix.main, arguments, monkeypatch, capsys)
+    found = printed(command.main, arguments, monkeypatch, capsys)
     assert found == json.loads(output.read_text())
     assert found["extension"]["pure"] is False
     rate, *_, latency = parts.MATRIX.read(found)

@@ -84,9 +84,9 @@ def documented():
     """The modules that pages run, and those behind `make bench` and `make generate`."""
     text = "\n".join(page.read_text(encoding="utf-8") for page in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
     named = re.findall(r"python -m ((?:tests|benchmarks)(?:\.[a-z_]+)+)", text)
-    listed = re.search(r"`python -m benchmarks\.NAME` runs ([^.]*)", text)[1]
+    listed = re.search(r"`python -m benchmarks\.NAME` runs (.*?)\.\n\n", text, re.DOTALL)[1]
     named += ["benchmarks.suite", "tests.installation.interface", "tests.site.generated"]
-    return {*named, *(f"benchmarks.{name}" for name in re.findall(r"`(\w+)`", listed))}
+    return {*named, *(f"benchmarks.{name}" for name in re.findall(r"`([\w.]+)`", listed))}
 
 
 def test_every_documented_command_has_a_short_form():

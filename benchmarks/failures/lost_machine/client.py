@@ -124,7 +124,7 @@ def _own(job: Job) -> None:
     from odradek.client.producer import Producer, ProducerSettings
 
     def consume() -> None:
-        for value in values_in(own_client(job.servers, job.ca), job.topic, follows=True):
+        for value in values_in(own_client(job.servers, job.ca), job.topic, PARTITIONS, follows=True):
             _tell("read", value)
 
     _beside(consume)

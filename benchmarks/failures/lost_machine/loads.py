@@ -78,7 +78,7 @@ class Load:
     def cost(self, began_ns: int, ended_ns: int, now_ns: int) -> Cost:
         """Of the records that were due from a second before the fault until `ended_ns`."""
         events = self._events()
-        stored = Counter(map(int, values_in(self._machines.client, self.topic, follows=False)))
+        stored = Counter(map(int, values_in(self._machines.client, self.topic, PARTITIONS, follows=False)))
         due = [each for each in events["due"] if began_ns - 10**9 <= each <= ended_ns]
         answered = events["failed"] | events["acked"]
         return Cost(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from benchmarks.failures.lost_machine.client import PARTITIONS
 from odradek.client.batches import visible_records
 from odradek.client.fetcher import Fetcher, FetchSettings
 from odradek.client.groups.offsets import end_offsets
@@ -12,8 +11,8 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 
 
-def values_in(client: ClusterClient, topic: str, *, follows: bool) -> Iterator[bytes]:
-    starts = {TopicPartition(topic, number): 0 for number in range(PARTITIONS)}
+def values_in(client: ClusterClient, topic: str, partitions: int, *, follows: bool) -> Iterator[bytes]:
+    starts = {TopicPartition(topic, number): 0 for number in range(partitions)}
     stops = {} if follows else end_offsets(client, starts)
     for results in Fetcher(client, client.clock, FetchSettings(), visible_records).read_all(starts, stops):
         for found in results:

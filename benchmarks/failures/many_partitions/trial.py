@@ -117,7 +117,7 @@ def suffer(cluster: Cluster, zookeeper: ZooKeeperServer, event: Event, busy: Map
 
 def _start_writer(cluster: Cluster, topic: str, count: int, output: Path, stack: ExitStack) -> subprocess.Popen[bytes]:
     rate = max(RATE, count // 10)
-    command = [sys.executable, "-m", f"{__package__}._writer", cluster.bootstrap, topic, str(count), str(rate)]
+    command = [sys.executable, "-m", f"{__package__}.writer", cluster.bootstrap, topic, str(count), str(rate)]
     with output.open("w") as printed:
         process = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=printed, cwd=ROOT))
     stack.callback(process.kill)

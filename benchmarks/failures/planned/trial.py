@@ -117,7 +117,7 @@ def _replicas(cluster: Cluster, turn: int) -> list[int]:
 
 
 def _program(client: str) -> list[str]:
-    return [str(_sarama_writer())] if client == "sarama" else [sys.executable, "-m", f"{__package__}._writer", client]
+    return [str(_sarama_writer())] if client == "sarama" else [sys.executable, "-m", f"{__package__}.writer", client]
 
 
 @contextmanager

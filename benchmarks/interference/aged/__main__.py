@@ -21,7 +21,7 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
-from benchmarks.interference.aged import histories as _histories
+from benchmarks.interference.aged import histories
 from benchmarks.interference.aged.measure import TOPIC, WAIT_MS, is_writable, until
 from benchmarks.interference.aged.rows import PARTS
 from benchmarks.interference.beside import Figures
@@ -61,7 +61,7 @@ class _Kraft(KafkaTarget):
 
 @contextmanager
 def _start(
-    name: str, part: str, scale: float, zookeeper: str, histories: dict[str, str], settings: dict[str, str]
+    name: str, part: str, scale: float, zookeeper: str, placed: dict[str, str], settings: dict[str, str]
 ) -> Iterator[BrokerTarget]:
     with tempfile.TemporaryDirectory(dir=_CACHE) as temporary:
         directory = Path(temporary)
@@ -74,8 +74,8 @@ def _start(
             target = _Kraft(directory, zookeeper, kafka.libraries(kraft.VERSION), settings)
         else:
             target = KafkaTarget(directory, zookeeper, kafka.libraries(), settings)
-        for partition, history in histories.items():
-            _histories.place(_histories.generated(_CACHE, history, scale), target.directory / "data" / partition)
+        for partition, history in placed.items():
+            histories.place(histories.generated(_CACHE, history, scale), target.directory / "data" / partition)
         try:
             target.start()
             target.create_topic(TOPIC)
@@ -107,8 +107,8 @@ def main() -> None:
     if unknown := {*arguments.parts} - PARTS.keys() | {*names} - {"odradek", "pure", "kafka"}:
         parser.error(f"unknown: {', '.join(sorted(unknown))}")
     if arguments.generate:
-        for history in _histories.NAMES:
-            _histories.generated(_CACHE, history, arguments.scale)
+        for history in histories.NAMES:
+            histories.generated(_CACHE, history, arguments.scale)
         return
     _CACHE.mkdir(parents=True, exist_ok=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the brokers are stopped

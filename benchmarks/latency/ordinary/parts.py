@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -11,13 +12,15 @@ from functools import partial
 from benchmarks.latency.ordinary.commits import commits
 from benchmarks.latency.ordinary.duplicates import FAULTS
 from benchmarks.latency.ordinary.results import Figures
-from benchmarks.latency.ordinary.search import highest_rate
 from benchmarks.latency.ordinary.sides import PARTITIONS, Side
 from benchmarks.latency.ordinary.transactions import TRANSACTIONAL_LIBRARIES, Service, transactions
 from benchmarks.latency.ordinary.window import Clients, Load, Timing, TooSlow
 from benchmarks.method.rounds import log
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR
 
+_LOWEST, _FIRST, _HIGHEST = 50, 1000, 256_000
+_PRECISION = 1.2
+_STEPS_DOWN = (1, 0.85, 0.7, 0.5, 0.25, 0.1)
 _LIGHT, _HEAVY = Load(100), Load(10_000, is_idempotent=True)
 _LOADS = (_LIGHT, Load(500, burst=100), Load(1000), Load(3000), _HEAVY)
 _CURVE = (2000, 4000, 8000, 16_000, 32_000, 64_000)
@@ -25,6 +28,8 @@ _LIMIT_MS = 250
 _ROUND_TRIP_S = 0.002
 _SERVICE_PARTITIONS = 6
 
+Trial = Callable[[int], Figures | None]
+"""Runs a rate, and returns None if it misses the limit."""
 Rows = Iterator[tuple[str, Callable[[], Figures]]]
 """The name of each row and its measurement, which must run before the next row is taken."""
 
@@ -37,6 +42,23 @@ class Plan:
     sustain_s: float
     warm_up_s: float
     fault_rate: int
+
+
+def highest_rate(short: Trial, long: Trial) -> Figures:
+    """Bisects with short windows, and then steps down until a long one passes. The rate is 0 if none does."""
+    passed, missed, rate = _LOWEST, _HIGHEST, _FIRST
+    while missed > passed * _PRECISION:
+        if short(rate) or short(rate):  # a single pause fails a short window, but need not fail a long one
+            passed = rate
+        else:
+            missed = rate
+        rate = min(4 * passed, math.isqrt(passed * missed))
+    for share in _STEPS_DOWN:
+        rate = int(passed * share)
+        if found := long(rate):
+            return {"a second": rate, "upper bound": missed, **found}
+        missed = rate
+    return {"a second": 0, "upper bound": missed}
 
 
 def _warm_loads(side: Side, plan: Plan) -> None:

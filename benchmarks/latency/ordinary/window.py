@@ -71,7 +71,7 @@ def records() -> list[tuple[bytes, bytes]]:
 class _Worker:
     def __init__(self, library: str, role: str, file: Path) -> None:
         program = "transactor" if role == "transactor" else "worker"
-        command = [sys.executable, "-m", f"benchmarks.ordinary._{program}"]
+        command = [sys.executable, "-m", f"benchmarks.latency.ordinary.{program}"]
         if library == "Java":
             # The second compiler would compete with the brokers for minutes, and so favour the side that runs last.
             command = [find_java(), "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF"]

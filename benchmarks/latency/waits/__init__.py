@@ -4,8 +4,8 @@
 
 A transaction writes three records of 100 bytes; in the loop, it has read them and also commits their offset. The first
 record of a topic is timed from a new producer's `send`, and creates the topic. Every topic is on all brokers. A lone
-client would leave a JVM cold, so each Kafka is first warmed by 24 Java producers at once. `benchmarks.method.rounds` has the
-rest of the method. The last lines compare Odradek with the faster Kafka of each row.
+client would leave a JVM cold, so each Kafka is first warmed by 24 Java producers at once. `benchmarks.method.rounds`
+has the rest of the method. The last lines compare Odradek with the faster Kafka of each row.
 """
 
 from __future__ import annotations
@@ -24,8 +24,7 @@ from statistics import median
 
 from confluent_kafka import Producer
 
-from benchmarks.latency.waits import clients as _clients
-from benchmarks.latency.waits import counts
+from benchmarks.latency.waits import clients, counts
 from benchmarks.latency.waits.clients import INPUT, OUTPUT, Client, Java
 from benchmarks.method.clusters import comparable_cluster, comparable_kraft
 from benchmarks.method.machine_load import LoadMeter
@@ -68,8 +67,8 @@ def _start(stack: ExitStack, target: str, brokers: int, has_kafka4: bool) -> str
         cluster.create_topic(topic, replication_factor=brokers)
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
     for _ in range(30_000):  # no consumer reaches the end, where its fetch would wait
-        producer.produce(INPUT, _clients.VALUE)
-    assert not producer.flush(_clients.TIMEOUT_S)
+        producer.produce(INPUT, clients.VALUE)
+    assert not producer.flush(clients.TIMEOUT_S)
     return cluster.bootstrap
 
 
@@ -88,11 +87,11 @@ def _window(case: str, client: Client, servers: str) -> Found:
 
 def _compare(comparison: Comparison, options: argparse.Namespace, java: Java, brokers: int) -> None:
     size = "one broker" if brokers == 1 else f"{brokers} brokers"
-    clients: dict[str, Client] = {
+    titled: dict[str, Client] = {
         "Java": java,
-        "librdkafka": _clients.Librdkafka(),
-        "kafka-python": _clients.KafkaPython(),
-        "aiokafka": _clients.Aiokafka(),
+        "librdkafka": clients.Librdkafka(),
+        "kafka-python": clients.KafkaPython(),
+        "aiokafka": clients.Aiokafka(),
     }
     with ExitStack() as stack:
         servers = {target: _start(stack, target, brokers, options.kafka4) for target in options.targets.split(",")}
@@ -100,7 +99,7 @@ def _compare(comparison: Comparison, options: argparse.Namespace, java: Java, br
             log(f"warming {target} on {size}")
             _warm(java, each, limits_of(options).jvm_s * (3 + brokers) / 4 if is_jvm(target) else 1)
         for case in _TIMED:
-            for title, client in clients.items():
+            for title, client in titled.items():
                 if options.only in (name := f"{case}, {size}: {title}"):
                     comparison.compare(
                         name, {target: partial(_window, case, client, each) for target, each in servers.items()}

@@ -82,7 +82,3 @@ def main() -> None:
         finally:
             zookeeper.stop()
     report(comparison.outcome, options.json)
-
-
-if __name__ == "__main__":
-    main()

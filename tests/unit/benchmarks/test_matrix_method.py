@@ -8,8 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from benchmarks import matrix, suite
-from benchmarks.matrix import cells as _cells
+from benchmarks import suite
+from benchmarks.matrix import cells as dimensions
+from benchmarks.matrix import command
 from benchmarks.matrix.cells import FIXED, cell_named, drawn, selected
 from benchmarks.matrix.loads import Sample
 from benchmarks.matrix.measure import Round, Run, rows_of
@@ -24,17 +25,17 @@ def test_the_fixed_cells_cover_every_value():
     producing = [cell for cell in FIXED if cell.kind == "produce"]
     for dimension, values in {
         "codec": ("none", "gzip", "snappy", "lz4", "zstd"),
-        "records": _cells.RECORDS,
-        "partitions": _cells.PARTITIONS,
-        "connections": _cells.CONNECTIONS,
-        "delivery": _cells.DELIVERIES,
+        "records": dimensions.RECORDS,
+        "partitions": dimensions.PARTITIONS,
+        "connections": dimensions.CONNECTIONS,
+        "delivery": dimensions.DELIVERIES,
         "compacted": (False, True),
         "secured": (False, True),
         "replicas": (1, 3),
     }.items():
         assert {getattr(cell, dimension) for cell in producing} == set(values), dimension
-    assert {cell.kind for cell in FIXED} == set(_cells.KINDS)
-    assert {(cell.groups, cell.members) for cell in FIXED if cell.groups} == set(_cells.GROUPS)
+    assert {cell.kind for cell in FIXED} == set(dimensions.KINDS)
+    assert {(cell.groups, cell.members) for cell in FIXED if cell.groups} == set(dimensions.GROUPS)
     assert len(set(FIXED)) == len(FIXED) == 25
 
 
@@ -43,7 +44,7 @@ def test_a_seed_draws_the_same_new_cells_and_their_names_identify_them():
     assert cells[:10] == drawn(7, 10) != drawn(8, 10)
     assert len(set(cells) - set(FIXED)) == 300
     assert [cell_named(cell.name) for cell in cells] == cells
-    assert {cell.kind for cell in cells} == set(_cells.KINDS)
+    assert {cell.kind for cell in cells} == set(dimensions.KINDS)
 
 
 def test_cells_are_selected_by_name_or_by_a_part_of_it():
@@ -69,7 +70,7 @@ def test_cells_are_selected_by_name_or_by_a_part_of_it():
 def test_bad_options_are_explained(arguments, message, monkeypatch, capsys):
     monkeypatch.setattr(sys, "argv", ["matrix", *arguments.split()])
     with pytest.raises(SystemExit, match="2"):
-        matrix.main()
+        command.main()
     assert message in capsys.readouterr().err
 
 
@@ -132,8 +133,8 @@ def stored(tmp_path, monkeypatch):
     path.write_text(Results("2026-01-01", False, Machine(2, "Linux", "3.11", 0.0), parts, {}).to_json())
 
     def run(*arguments):
-        command = ["suite", "--docs", "--stored", str(path), "--directory", str(tmp_path), *arguments]
-        monkeypatch.setattr(sys, "argv", command)
+        line = ["suite", "--docs", "--stored", str(path), "--directory", str(tmp_path), *arguments]
+        monkeypatch.setattr(sys, "argv", line)
         suite.main()
         return document.read_text()
 

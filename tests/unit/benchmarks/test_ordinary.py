@@ -6,8 +6,8 @@ import pytest
 
 from benchmarks.latency.ordinary.command import main
 from benchmarks.latency.ordinary.duplicates import tally
+from benchmarks.latency.ordinary.parts import highest_rate
 from benchmarks.latency.ordinary.results import Results
-from benchmarks.latency.ordinary.search import highest_rate
 from benchmarks.latency.ordinary.transactions import summary
 from benchmarks.latency.ordinary.window import latencies
 from tests.support.platforms import linux_only

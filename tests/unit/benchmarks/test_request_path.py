@@ -1,4 +1,4 @@
-"""A request needs no more of the interpreter's instructions than are stored (`benchmarks/request_path/__init__.json`)."""
+"""A request needs no more bytecodes than are stored (`benchmarks/request_path/bytecodes.json`)."""
 
 from __future__ import annotations
 

@@ -1,0 +1,5 @@
+"""Runs all benchmarks that compare."""
+
+from benchmarks.suite import main
+
+main()

@@ -1,0 +1,5 @@
+"""Measures tiered storage."""
+
+from benchmarks.throughput.tiering import main
+
+main()
