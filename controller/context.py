@@ -9,8 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 
-from odradek.controller.elections.absences import Absences
-from odradek.controller.elections.ballots import Ballots, Timing
+from odradek.controller.elections.ballots import Absences, Ballots, Timing
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.zk.znodes.payloads import BrokerInfo, PartitionState, ReplicaAssignment
 from odradek.log.topic_partition import TopicPartition

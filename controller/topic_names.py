@@ -1,4 +1,4 @@
-"""Which topic names are legal, and which collide."""
+"""Which topic names are legal, which collide, and which belong to the coordinators' internal topics."""
 
 from __future__ import annotations
 
@@ -6,6 +6,12 @@ import re
 from collections.abc import Iterable
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
+
+OFFSETS_TOPIC = "__consumer_offsets"
+TRANSACTION_TOPIC = "__transaction_state"
+SHARE_TOPIC = "__share_group_state"
+INTERNAL_TOPICS = frozenset({OFFSETS_TOPIC, TRANSACTION_TOPIC, SHARE_TOPIC})
+"""Topics that clients can't write to, and that Metadata marks as internal."""
 
 MAX_LENGTH = 249
 _LEGAL = re.compile(r"[a-zA-Z0-9._-]+")

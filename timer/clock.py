@@ -8,9 +8,11 @@ import sys
 import threading
 import time
 from functools import partial
+from threading import TIMEOUT_MAX
 from typing import Protocol
 
-from odradek.timer.never import is_never
+_LONGEST_MS = min(100 * 365 * 86_400_000, int(TIMEOUT_MAX) * 1000)
+"""On Windows a lock waits for 49 days at most."""
 
 
 class Clock(Protocol):
@@ -149,3 +151,9 @@ class ManualClock:
 def pause(clock: Clock, duration_ms: float) -> None:
     with (idle := threading.Condition()):
         clock.wait(idle, duration_ms)
+
+
+def is_never(duration_ms: float) -> bool:
+    """Settings say "never" with the largest long. Locks and Kafka's clients count nanoseconds in 64 bits, which hold
+    292 years, so they must be given no limit instead."""
+    return duration_ms > _LONGEST_MS

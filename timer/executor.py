@@ -1,18 +1,22 @@
 """Where expired tasks run: never on the thread that moves the clock."""
 
+from __future__ import annotations
+
 import logging
 import queue
 import sys
 import threading
 from collections import deque
 from collections.abc import Callable
-from typing import Protocol
+from typing import Final, Protocol
 
 from odradek.timer.clock import SystemClock
-from odradek.timer.spares import Spares
 from odradek.timer.worker import Worker, Workers
 
 logger = logging.getLogger("timer.executor")
+
+MAX_SPARES: Final = 32
+"""Of one pool or event loop."""
 
 Work = Callable[[], None]
 
@@ -27,6 +31,27 @@ class Executor(Protocol):
     def shutdown(self, timeout_ms: float) -> bool:
         """Take no more work, let accepted work finish for at most `timeout_ms`; returns whether it did."""
         ...
+
+
+class Spares:
+    """Spare threads for a pool whose own are all stuck.
+
+    The pool counts the work that its threads take in `taken`. Lock-free: any change of it is progress.
+    """
+
+    __slots__ = ("_seen", "count", "taken")
+
+    def __init__(self) -> None:
+        self.taken = 0
+        self.count = 0
+        self._seen: int | None = None
+
+    def needed(self, size: int, *, is_slow: bool, has_waiting: bool) -> int:
+        """How many a pool of `size` should have now: it doubles whenever work has waited from one check to the next."""
+        seen, self._seen = self._seen, self.taken if has_waiting and is_slow else None
+        if not is_slow:
+            return 0
+        return min(2 * self.count + size, MAX_SPARES) if has_waiting and seen == self.taken else self.count
 
 
 class ThreadExecutor:

@@ -1,6 +1,7 @@
 """A timer over the timing wheel: tasks are added with a delay, and run on an executor when it has passed."""
 
 import threading
+from collections.abc import Callable
 from typing import Protocol
 
 from odradek.timer.clock import Clock
@@ -40,6 +41,19 @@ class TimerTask(Entry):
         """
         timer = self.in_timer
         return timer is not None and timer.remove(self)
+
+
+class CallTask(TimerTask):
+    """A timer task for work that needs no class of its own."""
+
+    __slots__ = ("_call",)
+
+    def __init__(self, delay_ms: int, call: Callable[[], None]) -> None:
+        super().__init__(delay_ms)
+        self._call = call
+
+    def run(self) -> None:
+        self._call()
 
 
 class Timer(Protocol):

@@ -15,7 +15,7 @@ from odradek.broker.cluster.registration import register_when_free
 from odradek.broker.config.keys.unavailable import UnavailableError
 from odradek.broker.coordinators.transactions.used_ids import skip_used_ids
 from odradek.broker.requests.context import BrokerContext
-from odradek.controller.channel import connection
+from odradek.controller.channel import manager
 from odradek.controller.channel.manager import ChannelManager
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
@@ -79,7 +79,7 @@ def make_controller(
 ) -> Controller:
     """The caller starts and stops the controller."""
     config, clock = context.config, context.clock
-    connect = connection.connector(settings, clock, context.peer_security.to_controller)
+    connect = manager.connector(settings, clock, context.peer_security.to_controller)
     timeout_ms = config["zookeeper.connection.timeout.ms"] or config["zookeeper.session.timeout.ms"]
     return Controller(
         info,

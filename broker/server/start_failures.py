@@ -20,9 +20,9 @@ from odradek.broker.config.keys.definition import ConfigError, ConfigType
 from odradek.controller.zk.kazoo.session import split_connect_string
 from odradek.controller.zk.session import AuthenticationFailedError, ConnectTimeoutError, SessionExpiredError
 from odradek.controller.zk.znodes.brokers import BrokerIdInUseError
+from odradek.log.directory.files import LogDirLockedError
 from odradek.log.directory.identity import LogDirLayoutError
 from odradek.log.errors import InconsistentMetadataError, LogError, StorageError
-from odradek.log.management.log_dir import LogDirLockedError
 from odradek.network.bind_errors import ForbiddenPortError
 from odradek.platform import ALTERNATIVE, IS_WINDOWS
 from odradek.platform.files import os

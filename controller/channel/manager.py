@@ -13,7 +13,10 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Protocol
 
 from odradek.controller.channel.interface import ResponseCallback
+from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.znodes.payloads import BrokerInfo
+from odradek.network.client.connection import CorrelationIds, SocketWrapper
+from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.message import Request, Response
 from odradek.timer.metrics import NULL_METRICS
@@ -208,3 +211,30 @@ class ChannelManager:
             self._channels.clear()
         for channel in channels:
             channel.close()
+
+
+def connector(config: ControllerConfig, clock: Clock, wrap: SocketWrapper | None = None) -> Connect:
+    """How to reach a broker: its control-plane or inter-broker listener; `wrap` adds TLS or SASL.
+
+    The client id is the controller's id. Correlation ids go on counting when a broker is connected to again.
+    """
+    ids: dict[int, CorrelationIds] = {}
+    openings: Openings = set()
+
+    def connect(broker: BrokerInfo) -> BrokerConnection:
+        endpoint = broker.endpoint(config.control_listener)
+        if endpoint is None:
+            raise OSError(f"broker {broker.id} has no listener {config.control_listener}")
+        return PeerConnection(
+            endpoint.host,
+            endpoint.port,
+            str(config.broker_id),
+            clock,
+            config.controller_socket_timeout_ms,
+            config.request_timeout_ms,
+            correlation_ids=ids.setdefault(broker.id, CorrelationIds()),
+            wrap=wrap,
+            openings=openings,
+        )
+
+    return connect

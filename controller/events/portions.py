@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from odradek.controller.events.core import ControllerCore
 from odradek.controller.events.drains import DRAIN_MS
 from odradek.controller.events.survey import Survey
-from odradek.controller.internal_topics import INTERNAL_TOPICS
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.topic_partition import TopicPartition
 
 SIZE: Final = 200

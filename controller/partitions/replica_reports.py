@@ -1,23 +1,31 @@
-"""Reports of replicas about their logs: they end the wait for a leader, or take a replica out of its ISR."""
+"""Reports of replicas about their logs and disks.
+
+A report ends the wait for a leader, or takes a replica out of its ISR. A replica whose log directory is stalled leaves
+only as far as that helps the partition.
+"""
 
 from __future__ import annotations
 
 import logging
+from collections.abc import Collection, Iterable
 from dataclasses import replace
+from typing import Final
 
+from odradek.controller.context import ControllerContext
 from odradek.controller.elections.rules import Election
 from odradek.controller.events.core import ControllerCore
-from odradek.controller.partitions.handovers import take_handovers
 from odradek.controller.partitions.reassignment import Reassignment
 from odradek.controller.partitions.restores import void_reported
-from odradek.controller.partitions.stalls import take_stalls
 from odradek.controller.state_machines.partitions import one_by_one
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.zk.znodes.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.replica_tags import EpochWish, History, Report, Reports
+from odradek.network.protocol.replica_tags import EpochWish, Handover, History, Report, Reports
 
 logger = logging.getLogger("controller.broker_changes")
+
+_VALID_MS: Final = 5_000
+"""No report says that a stall has ended."""
 
 
 def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, reports: Reports | None) -> None:
@@ -31,8 +39,8 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
         if each.topic in context.topics
     )
     stalled = [TopicPartition(each.topic, each.partition) for each in reports.stalled]
-    _remove_from_isr(core, [PartitionReplica(each, broker) for each in take_stalls(core, broker, stalled)])
-    take_handovers(core, broker, reports.handovers)
+    _remove_from_isr(core, [PartitionReplica(each, broker) for each in _take_stalls(core, broker, stalled)])
+    _take_handovers(core, broker, reports.handovers)
     changed: list[TopicPartition] = []
     outdated: list[TopicPartition] = []
     leaving: list[PartitionReplica] = []
@@ -119,3 +127,73 @@ def _remove_from_isr(core: ControllerCore, replicas: list[PartitionReplica]) -> 
     core.replicas.change(replicas, ReplicaStatus.OFFLINE)
     online = [each for each in replicas if context.is_replica_online(each.replica, each.partition)]
     core.replicas.change(online, ReplicaStatus.ONLINE)
+
+
+def _take_stalls(core: ControllerCore, broker: int, stalled: Collection[TopicPartition]) -> list[TopicPartition]:
+    """Move the leadership to members with responsive disks. Returns the partitions in which a follower is to leave.
+
+    A broker repeats its report every second. Only a repeated one counts, so that disks which stall together, as on
+    shared storage, are all known before a replica is removed.
+    """
+    if not stalled:
+        return []
+    context, ballots = core.context, core.context.ballots
+    now = ballots.timing.now_ms()
+    ballots.stalls = {each: report for each, report in ballots.stalls.items() if now - report[0] <= _VALID_MS}
+    _, earlier = ballots.stalls.get(broker, (now, frozenset()))
+    ballots.stalls[broker] = now, frozenset(stalled)
+
+    def responsive(partition: TopicPartition, state: PartitionState) -> list[int]:
+        """Members of the ISR, in the order of the assignment."""
+        able = context.online_replicas(partition) - {
+            each for each, (_, it) in ballots.stalls.items() if partition in it
+        }
+        return [each for each in context.replicas(partition) if each in able and each in state.isr]
+
+    def hand_over(partition: TopicPartition, state: PartitionState) -> Election:
+        if state.leader != broker or not (successors := responsive(partition, state)):
+            return Election(None)
+        return succeeded(context, partition, state, successors[0])
+
+    led: list[TopicPartition] = []
+    followed: list[TopicPartition] = []
+    for partition in filter(earlier.__contains__, stalled):
+        state = context.leadership.get(partition)
+        if state is None or broker not in state.isr or context.is_queued_for_deletion(partition.topic):
+            continue
+        others = responsive(partition, state)
+        if others and (state.leader == broker or ballots.can_commit(partition, others)):
+            (led if state.leader == broker else followed).append(partition)
+    if led or followed:
+        names = [str(each) for each in (*led, *followed)]
+        logger.warning("Removing replica %d from the ISR of %s: its log directory is stalled", broker, names)
+    core.partitions.change(led, PartitionStatus.ONLINE, one_by_one(hand_over))
+    return followed
+
+
+def _take_handovers(core: ControllerCore, broker: int, handovers: Iterable[Handover]) -> None:
+    """A leader whose disk is full hands its partitions to replicas with room, which it names, and leaves their ISRs.
+
+    An outdated handover is ignored. The leader repeats it for as long as it applies.
+    """
+    context, wishes = core.context, {TopicPartition(each.topic, each.partition): each for each in handovers}
+
+    def elect(partition: TopicPartition, state: PartitionState | None) -> Election:
+        wish = wishes[partition]
+        if state is None or (state.leader, state.leader_epoch) != (broker, wish.leader_epoch):
+            return Election(None)
+        able = context.online_replicas(partition).intersection(wish.successors, state.isr)
+        if context.is_queued_for_deletion(partition.topic) or not context.ballots.can_commit(partition, able):
+            return Election(None)
+        return succeeded(context, partition, state, next(filter(able.__contains__, context.replicas(partition))))
+
+    if granted := [each for each in wishes if elect(each, context.leadership.get(each)).state is not None]:
+        logger.warning("Moving the leadership of %s from broker %d: its disk is full", list(map(str, granted)), broker)
+        core.partitions.change(granted, PartitionStatus.ONLINE, one_by_one(elect))
+
+
+def succeeded(context: ControllerContext, partition: TopicPartition, state: PartitionState, successor: int) -> Election:
+    """The leader leaves the ISR, and follows its successor."""
+    isr = tuple(each for each in state.isr if each != state.leader)
+    elected = replace(state, leader=successor, isr=isr, leader_epoch=state.leader_epoch + 1)
+    return Election(elected, tuple(sorted(context.online_replicas(partition, or_shutting_down=True))))

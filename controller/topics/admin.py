@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from odradek.controller.topic_names import can_collide, check_collision, check_topic_name
-from odradek.controller.topics.full_placement import avoid_full_brokers
-from odradek.controller.topics.placement import add_absent, assign_replicas
+from odradek.controller.topics.placement import add_absent, assign_replicas, avoid_full_brokers
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.session import RequestTooLargeError, ZkError

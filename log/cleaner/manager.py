@@ -12,13 +12,13 @@ from itertools import islice
 
 from odradek.log.cleaner.cleanable import LogToClean, cleanable_offsets, is_candidate, log_to_clean
 from odradek.log.cleaner.loans import Loans
-from odradek.log.cleaner.positions import Positions
 from odradek.log.directory.admission import GO, REFUSE, Use
 from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
-from odradek.log.files.checkpoint import CLEANER_CHECKPOINT
+from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
 from odradek.log.partition.damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.platform.disk import watched
 from odradek.timer.clock import Clock
 from odradek.timer.news import News, of_error
 from odradek.timer.traced_lock import TracedLock, waiting_for
@@ -29,6 +29,34 @@ logger = logging.getLogger("log.cleaner.manager")
 IN_PROGRESS = "in progress"
 ABORTED = "aborted"
 State = str | int
+
+
+class Positions(OffsetCheckpoint):
+    """The cleaner's checkpoint, which replicas ask about for each of their partitions.
+
+    The file is read again only if it has changed. The caller keeps reads and writes apart.
+    """
+
+    _offsets: Mapping[TopicPartition, int] = {}
+    _read_at: tuple[int, int, int] | None = None
+
+    def current(self) -> Mapping[TopicPartition, int]:
+        """Raises `StorageError`."""
+        if (stamp := self._stamp()) is None or stamp != self._read_at:
+            self._offsets, self._read_at = self.read_intact(), stamp
+        return self._offsets
+
+    def write(self, offsets: Mapping[TopicPartition, int]) -> None:
+        self._read_at = None
+        super().write(offsets)
+        self._offsets, self._read_at = dict(offsets), self._stamp()
+
+    def _stamp(self) -> tuple[int, int, int] | None:
+        try:
+            found = watched(os.stat, self.path)
+        except OSError:
+            return None  # a read tells an absent file from a failed disk
+        return found.st_ino, found.st_size, found.st_mtime_ns
 
 
 @dataclass(slots=True)

@@ -33,8 +33,14 @@ from odradek.log.partition.start.events import Cutting, Placed
 from odradek.log.producers.snapshot import decode_snapshot
 from odradek.log.producers.state import ProducerStateEntry, ProducerStateManager
 from odradek.log.segments.collection import LogSegments
-from odradek.log.segments.salvage import is_torn_write, salvage_range, salvage_segment, salvage_tail
-from odradek.log.segments.salvaged import salvage_file, salvaged_names
+from odradek.log.segments.salvage import (
+    is_torn_write,
+    salvage_file,
+    salvage_range,
+    salvage_segment,
+    salvage_tail,
+    salvaged_names,
+)
 from odradek.log.segments.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.segments.time_index import TimestampOffset
 

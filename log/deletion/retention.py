@@ -12,8 +12,8 @@ from odradek.log.deletion.cuts import discard_snapshots, sync_start
 from odradek.log.deletion.holders import before_first_held
 from odradek.log.deletion.returned import keep_undeleted, keep_unloaded
 from odradek.log.files.checkpoint import read_start
-from odradek.log.partition.locks import both_locks
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.state import both_locks
 from odradek.log.segments.segment import LogSegment
 
 Breach = Callable[[LogSegment, LogSegment | None], bool]

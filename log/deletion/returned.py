@@ -23,7 +23,7 @@ from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, offset_file, seg
 from odradek.log.files.seals import unseal
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.segments.file_records import FileRecords
-from odradek.log.segments.salvaged import salvage_file, salvaged_names
+from odradek.log.segments.salvage import salvage_file, salvaged_names
 from odradek.log.segments.segment import LogSegment
 from odradek.platform.disk import watched
 

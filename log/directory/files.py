@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 import logging
+from collections.abc import Iterable, Mapping
 
 from odradek.log.directory.processes import PROCESSES
-from odradek.log.directory.stored_offsets import StoredOffsets
 from odradek.log.errors import LogError
 from odradek.log.files.checkpoint import (
     HIGH_WATERMARK_CHECKPOINT,
@@ -17,8 +17,10 @@ from odradek.log.files.checkpoint import (
 )
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.names import CLEAN_SHUTDOWN_FILE, LOCK_FILE
+from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import full_sync, watched_close
 from odradek.platform.files import fcntl, os
+from odradek.timer.traced_lock import TracedLock
 
 logger = logging.getLogger("log.management.log_dir")
 
@@ -27,6 +29,47 @@ EMBEDDED_ZOOKEEPER = "embedded-zookeeper"
 LOST_AND_FOUND = "lost+found"
 """A file system keeps this directory at its top, and only root can read it."""
 SKIPPED_DIRECTORIES = ("remote-log-index-cache", EMBEDDED_ZOOKEEPER, PROCESSES, LOST_AND_FOUND)
+
+
+class StoredOffsets:
+    """A checkpoint that is rewritten for single logs only if their lines change.
+
+    A line that is missing or too low only makes a recovery read more. One that is too high, or that a deleted log has
+    left to the next log of its name, makes a recovery trust or drop the wrong records.
+
+    It remembers what `file` holds, and is thread-safe. Its methods raise `StorageError`.
+    """
+
+    def __init__(self, file: OffsetCheckpoint) -> None:
+        self.file = file
+        self.offsets: Mapping[TopicPartition, int] = {}
+        """Lock-free: replaced as a whole."""
+        self._lock = TracedLock()
+
+    def load(self) -> Mapping[TopicPartition, int]:
+        with self._lock:
+            self.offsets = self.file.read_intact()
+            return self.offsets
+
+    def replace(self, offsets: Iterable[tuple[TopicPartition, int]]) -> None:
+        """`offsets` is read under the lock, so a generator cannot bring back what another thread has corrected."""
+        with self._lock:
+            self._write(dict(offsets))
+
+    def update(self, offsets: Iterable[tuple[TopicPartition, int]]) -> None:
+        """As `replace`, but the other lines stay. A missing line counts as 0."""
+        with self._lock:
+            if changed := {tp: offset for tp, offset in offsets if self.offsets.get(tp, 0) != offset}:
+                self._write({**self.offsets, **changed})
+
+    def drop(self, partitions: Iterable[TopicPartition]) -> None:
+        with self._lock:
+            if gone := {tp for tp in partitions if tp in self.offsets}:
+                self._write({tp: offset for tp, offset in self.offsets.items() if tp not in gone})
+
+    def _write(self, offsets: Mapping[TopicPartition, int]) -> None:
+        self.file.write(offsets)
+        self.offsets = offsets
 
 
 class LogDirLockedError(LogError):

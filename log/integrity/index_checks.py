@@ -14,8 +14,7 @@ from struct import Struct
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
 from odradek.log.segments.batch_scan import Intact
-from odradek.log.segments.index_entries import OFFSET_ENTRY, TIME_ENTRY
-from odradek.log.segments.sparse_index import MAX_INT32
+from odradek.log.segments.sparse_index import MAX_INT32, OFFSET_ENTRY, TIME_ENTRY
 from odradek.log.segments.txn_index import ENTRY, VERSION, AbortedTxn
 
 MISSING = "is missing"

@@ -17,9 +17,9 @@ from odradek.log.files.seals import UNKNOWN, Seal, read_seal, sync_seals, write_
 from odradek.log.integrity.segment_check import Expected, ReadAt, SegmentCheck
 from odradek.log.partition.damage import change_damage
 from odradek.log.partition.local.local_log import LogEnvironment
-from odradek.log.partition.locks import both_locks
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.producer_replay import has_transactional_batch, open_transactions_at
+from odradek.log.partition.state import both_locks
 from odradek.log.segments.batch_scan import Broken, Intact
 from odradek.log.segments.segment import LogSegment
 from odradek.log.segments.time_index import TimestampOffset

@@ -32,8 +32,7 @@ from odradek.log.files.meta_properties import (
 )
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
-from odradek.log.management.creations import Creations
-from odradek.log.management.log_table import LogTable
+from odradek.log.management.log_table import Creations, LogTable
 from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.management.metrics import LogMetrics
 from odradek.log.management.moves import LogMoves

@@ -28,7 +28,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import ATTRIBUTES_OFFSET
 from odradek.log.segments.batch_scan import BatchScan, Broken
 from odradek.log.segments.file_records import FileRecords
-from odradek.log.segments.salvaged import SALVAGED_SUFFIX, salvaged_names
+from odradek.log.segments.salvage import SALVAGED_SUFFIX, salvaged_names
 from odradek.platform.disk import full_sync, watched, watched_read
 from odradek.platform.files import os
 

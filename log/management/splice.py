@@ -34,7 +34,6 @@ from odradek.log.management.lacking_records import lacking_offsets
 from odradek.log.management.manager import LogManager
 from odradek.log.management.set_aside import recount_set_aside
 from odradek.log.partition.damage import announce, report_damage
-from odradek.log.partition.locks import both_locks
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.producer_replay import (
     batches_past_damage,
@@ -43,6 +42,7 @@ from odradek.log.partition.producer_replay import (
     rebuild_producer_state,
     stored_producers,
 )
+from odradek.log.partition.state import both_locks
 from odradek.log.producers.snapshot import encode_snapshot
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.records.batch import RecordBatch

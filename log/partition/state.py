@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
 from odradek.log.config import LogConfig
@@ -25,9 +26,9 @@ from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.missing import NOTHING_MISSING, Cause, Missing, MissingRanges
-from odradek.log.partition.notes import LogNotes
 from odradek.log.partition.start.value import NEW, Start
 from odradek.log.producers.state import ProducerStateManager
+from odradek.log.segments.salvage import committed_in
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
 from odradek.timer.traced_lock import TracedLock
@@ -38,6 +39,44 @@ if TYPE_CHECKING:
 logger = logging.getLogger("log.partition_log")
 
 T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class CatchUp:
+    """A follower's way to its leader's high watermark. It outlasts a change of leader."""
+
+    until: int
+    """That high watermark, as last told."""
+    is_copy: bool
+    """The log was empty when it began."""
+    is_stale: bool = False
+    """The log has not been written to for as long as tombstones are retained."""
+    asked_epoch: int = -1
+    """The leader epoch in which the leader was asked what it has removed."""
+    unknown_below: int = 0
+    """From its answer."""
+
+
+@dataclass(slots=True)
+class LogNotes:
+    """What a broker has noted about a log in this run. Lock-free: each note is replaced as a whole."""
+
+    as_loaded: tuple[int, int, int] | None = None
+    """Its end offset, size and fingerprint before retention and the cleaner began; until they have been compared."""
+    catch_up: CatchUp | None = None
+    has_history_mark: bool = False
+    """Whether the directory has the file of `_history_mark.py`."""
+    has_set_aside: bool = False
+    """Whether the directory may have `.salvaged` files."""
+    awaits_return: bool = False
+    """Whether some of those have yet to be compared with the log, which may get their records back."""
+    committed_aside: int = 0
+    """The committed offsets in those files when they were last listed."""
+
+    def count_set_aside(self, names: Collection[str]) -> None:
+        """Under the log's `files_lock`, with the names of all its `.salvaged` files."""
+        self.has_set_aside = self.has_set_aside or bool(names)
+        self.committed_aside = sum(map(committed_in, names))
 
 
 class LogBase:
@@ -315,3 +354,21 @@ class LogBase:
 
     def offline_error(self) -> StorageError:
         return StorageError(f"{self.topic_partition}: the log directory {self.parent_dir} is offline", self.parent_dir)
+
+
+@contextmanager
+def both_locks(log: LogBase) -> Iterator[None]:
+    """How background work takes both locks of a log.
+
+    A slow sync may keep `files_lock`. This waits for it without the log's lock, which appends need.
+    """
+    while True:
+        with log.lock:
+            if log.files_lock.acquire(blocking=False):
+                try:
+                    yield
+                finally:
+                    log.files_lock.release()
+                return
+        with log.files_lock:
+            pass

@@ -33,8 +33,7 @@ from odradek.log.records.checksum import crc32c
 from odradek.log.recovery.history_mark import HISTORY_MARK
 from odradek.log.segments.batch_scan import intact_in
 from odradek.log.segments.collection import LogSegments
-from odradek.log.segments.salvage import salvage_tail
-from odradek.log.segments.salvaged import SALVAGED_SUFFIX
+from odradek.log.segments.salvage import SALVAGED_SUFFIX, salvage_tail
 from odradek.log.segments.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.platform.disk import watched
 

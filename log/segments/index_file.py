@@ -6,7 +6,7 @@ file is replaced under the index's lock before the file is cut, so a lookup neve
 
 The active segment's index has its full length from the start (zeros behind the entries) and is cut to its entries when
 the segment is sealed, closed or recovered. An index is opened on first use, within an `OpenFileBound`.
-A torn or wrong index is found here and built anew by `log/recovery/loader.py` and `recovery.py`.
+A torn or wrong index is found here and built anew by `log/recovery/`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from __future__ import annotations
 import mmap
 from contextlib import suppress
 from functools import lru_cache, partial
-from typing import ClassVar
+from typing import ClassVar, cast
 
 from odradek.log.errors import CorruptIndexError, LogError
 from odradek.log.files.handles import MovableFile, pread_fully, pwrite_fully, unlink_if_exists
@@ -286,6 +286,60 @@ class IndexFile(MovableFile):
         fd, self._fd = self._fd, -1
         if fd >= 0:
             watched_close(fd)
+
+
+class _Copy(bytearray):
+    """What lookups need of a mapping."""
+
+    size = bytearray.__len__
+    close = bytearray.clear
+
+
+class GrowingIndexFile(IndexFile):
+    """The index file of Windows, which is as long as its entries and is not mapped.
+
+    Files are not sparse there, so preallocated indexes of the internal topics alone would take gigabytes. A mapped file
+    can be neither cut nor deleted, so lookups use a copy in memory. It is read, kept and dropped as the mapping is
+    elsewhere. `resize` only sets how many entries there may be.
+    """
+
+    __slots__ = ()
+
+    def resize(self, size: int) -> None:
+        with self._lock:
+            super().resize(self.used_bytes)
+            _, self.max_entries = self._sizes(max(size, self.used_bytes))
+
+    def _create(self) -> None:
+        watched_close(self._open(os.O_RDWR | os.O_CREAT))
+
+    def _open_mapping(self) -> mmap.mmap:
+        fd = self._open(os.O_RDONLY)
+        try:
+            copy = _Copy(read_at(fd, self._length, 0))
+        finally:
+            watched_close(fd)
+        if len(copy) < self._length:
+            raise CorruptIndexError(f"index file {self.path} has {len(copy)} bytes where {self._length} were written")
+        self._map = cast("mmap.mmap", copy)
+        if self._bound is not None:
+            self._bound.add(self)
+        return self._map
+
+    def _write_entry(self, entry: bytes) -> None:
+        start = self.used_bytes
+        super()._write_entry(entry)
+        self._length = max(self._length, self.used_bytes)
+        if self._map is not None:
+            self._map[start : self.used_bytes] = entry
+
+    def _truncate_to_entries(self, entries: int) -> None:
+        if entries < self.entries:
+            self._dirty = True
+            self._unmap()
+            self._open_for_writing()
+            watched(os.ftruncate, self._fd, entries * self.ENTRY_SIZE)
+            self.entries, self._length = entries, entries * self.ENTRY_SIZE
 
 
 def _whole(size: int, entry_size: int) -> tuple[int, int]:

@@ -10,8 +10,7 @@ from struct import Struct
 from typing import ClassVar, NamedTuple
 
 from odradek.log.errors import CorruptIndexError, LogError, OffsetsOutOfOrderError
-from odradek.log.segments.index_entries import OFFSET_ENTRY
-from odradek.log.segments.sparse_index import MAX_INT32, SparseIndex
+from odradek.log.segments.sparse_index import MAX_INT32, OFFSET_ENTRY, SparseIndex
 
 
 class OffsetPosition(NamedTuple):

@@ -1,21 +1,54 @@
-"""Keeps what recovery removes from a log, in `.salvaged` files that no broker serves."""
+"""Keeps what recovery removes from a log, in `.salvaged` files that no broker serves.
+
+A file with committed records has their first and last offset in its name: `segment-BASE-N.committed-5-9.salvaged`. So
+one rename both saves and counts them, and the count follows the file through restarts, moves and its removal.
+"""
 
 from __future__ import annotations
 
+import itertools
 import logging
+import re
+from pathlib import Path
 
 from odradek.log.files.checkpoint import fsync_directory
-from odradek.log.files.handles import unlink_if_exists
+from odradek.log.files.handles import file_names, unlink_if_exists
 from odradek.log.records.batch import LOG_OVERHEAD
 from odradek.log.segments.file_records import FileRecords
-from odradek.log.segments.salvaged import salvage_file, unused_path
 from odradek.log.segments.split import copy_range
-from odradek.platform.disk import watched_read
+from odradek.platform.disk import watched, watched_read
 from odradek.platform.files import os
 
 logger = logging.getLogger("log.files.salvage")
 
+SALVAGED_SUFFIX = ".salvaged"
+_COMMITTED = re.compile(r"\.committed-([0-9]+)-([0-9]+)\.salvaged$")
 _READ_BYTES = 1 << 20
+
+
+def salvaged_names(directory: str) -> list[str]:
+    return sorted(name for name in file_names(directory) if name.endswith(SALVAGED_SUFFIX))
+
+
+def committed_in(path: str) -> int:
+    """The number of committed offsets that a file is named for."""
+    found = _COMMITTED.search(path)
+    return 0 if found is None else int(found[2]) + 1 - int(found[1])
+
+
+def _unused_path(segment: str, committed: range) -> str:
+    # A name that began with the offset would be deleted together with its segment.
+    path = Path(segment)
+    suffix = (f".committed-{committed[0]}-{committed[-1]}" if committed else "") + SALVAGED_SUFFIX
+    candidates = (path.with_name(f"segment-{path.stem}-{number}{suffix}") for number in itertools.count())
+    return str(next(each for each in candidates if not watched(Path.exists, each)))
+
+
+def salvage_file(segment: str, committed: range) -> None:
+    """Rename the `.log` file at this path. The caller syncs the directory."""
+    target = _unused_path(segment, committed)
+    watched(os.rename, segment, target)
+    logger.warning("removed %s from the log and saved it as %s", segment, target)
 
 
 def is_torn_write(records: FileRecords, position: int, max_batch_bytes: int) -> bool:
@@ -33,7 +66,7 @@ def salvage_tail(records: FileRecords, position: int) -> None:
 
 
 def salvage_range(records: FileRecords, positions: range, committed: range = range(0)) -> None:
-    target = unused_path(records.path, committed)
+    target = _unused_path(records.path, committed)
     try:
         copy_range(records, positions.start, positions.stop, target)
     except OSError:

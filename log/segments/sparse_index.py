@@ -5,14 +5,18 @@ from __future__ import annotations
 import os
 from bisect import bisect_left, bisect_right
 from struct import Struct
-from typing import TYPE_CHECKING, ClassVar, Generic, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Final, Generic, TypeVar
 
 from odradek.log.files.open_file_bound import OpenFileBound
-from odradek.log.segments.growing_index import GrowingIndexFile
-from odradek.log.segments.index_file import WARM_BYTES, IndexFile
+from odradek.log.segments.index_file import WARM_BYTES, GrowingIndexFile, IndexFile
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched_read
 from odradek.timer.traced_lock import TracedLock
+
+OFFSET_ENTRY: Final = Struct(">ii")
+"""The offset relative to the segment's, and the position."""
+TIME_ENTRY: Final = Struct(">qi")
+"""The timestamp, and the relative offset."""
 
 E = TypeVar("E")
 

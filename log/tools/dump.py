@@ -23,7 +23,7 @@ from odradek.log.records.batch_reader import read_batches
 from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT, Codec
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import ControlType, Record, control_type_of, iter_records, parse_end_txn_marker
-from odradek.log.segments.index_entries import OFFSET_ENTRY, TIME_ENTRY
+from odradek.log.segments.sparse_index import OFFSET_ENTRY, TIME_ENTRY
 from odradek.log.segments.txn_index import TransactionIndex
 
 RecordDecoder = Callable[[Record], tuple[str | None, str | None]]

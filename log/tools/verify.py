@@ -44,7 +44,7 @@ from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import control_type_of, iter_records, record_bytes
-from odradek.log.records.scan.record_walk import walk_records
+from odradek.log.records.scan.summary import walk_records
 from odradek.log.segments.batch_scan import Intact
 from odradek.timer.plurals import counted
 

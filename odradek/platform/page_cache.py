@@ -8,14 +8,25 @@ from __future__ import annotations
 
 import errno
 import mmap
+import subprocess
 import sys
+from contextlib import suppress
 from ctypes import CDLL, POINTER, addressof, c_char_p, c_int, c_long, c_size_t, c_ubyte, c_uint64, get_errno, sizeof
 from functools import cache
+from pathlib import Path
 from struct import Struct
 from typing import Final
 
 from odradek.platform.disk import watched
-from odradek.platform.seccomp import is_survived
+
+_TRIAL_TIMEOUT_S: Final = 30
+_TRIAL: Final = """
+import ctypes, os, sys
+libc = ctypes.CDLL(None)
+libc.prctl(*map(ctypes.c_long, (4, 0, 0, 0, 0)))  # PR_SET_DUMPABLE: unlike RLIMIT_CORE, it holds for a piped core too
+getattr(libc, sys.argv[1])(*(ctypes.c_long(int(each)) for each in sys.argv[2:]))
+os.write(1, b"returned")
+"""
 
 _LOWEST_BIT: Final = b"\0\1" * 128
 _MAP_FAILED: Final = -1
@@ -80,3 +91,30 @@ def _are_resident(fd: int, start: int, size: int) -> bool:
     failure = _libc.mincore(address, size, c_ubyte.from_buffer(states))
     _libc.munmap(address, size)
     return bool(failure) or 0 not in states.translate(_LOWEST_BIT)
+
+
+def is_survived(function: str, *arguments: int) -> bool:
+    """Whether this function of the C library returns, if only with an error. It blocks, but only under a filter.
+
+    A filter of system calls (seccomp) may end the process for a call. A process cannot read its filter, but its
+    children inherit it, so a child tries the call.
+    """
+    if not _may_be_filtered():
+        return True
+    command = [sys.executable, "-I", "-S", "-c", _TRIAL, function, *map(str, arguments)]
+    with suppress(OSError, subprocess.TimeoutExpired):
+        done = subprocess.run(
+            command, stdin=subprocess.DEVNULL, capture_output=True, timeout=_TRIAL_TIMEOUT_S, check=False
+        )
+        return done.stdout == b"returned"
+    return False
+
+
+def _may_be_filtered() -> bool:
+    if sys.platform != "linux":
+        return False
+    try:
+        lines = Path("/proc/self/status").read_bytes().splitlines()
+    except OSError:
+        return True
+    return any(line.startswith(b"Seccomp:") and line.split()[1:] != [b"0"] for line in lines)

@@ -17,11 +17,11 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes.brokers import MAX_BROKER_ID
 from odradek.controller.zk.znodes.machines import MACHINES, machine_by_broker, read_machines, write_machine
+from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import InconsistentMetadataError, StorageError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.meta_properties import check_meta_properties, read_meta_properties
 from odradek.log.files.names import DirectoryKind
-from odradek.log.management.log_dir import LogDir
 from odradek.processes.count import numbers_on_disk
 from odradek.processes.inheritance import inherit, note_left_out, was_left_out
 from odradek.processes.settings import log_dirs_of

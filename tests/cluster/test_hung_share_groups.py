@@ -6,7 +6,7 @@ from odradek.broker.coordinators.share.keys import _partition
 from odradek.broker.coordinators.share.persister import ShareKey
 from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.network.protocol.errors import ErrorCode
-from odradek.timer.spares import MAX_SPARES
+from odradek.timer.executor import MAX_SPARES
 from tests.cluster.hanging_site import NEVER_STALLED, write
 from tests.cluster.hanging_site import site as site
 from tests.support import wire

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from odradek.timer.spares import MAX_SPARES
+from odradek.timer.executor import MAX_SPARES
 from tests.cluster.hanging_site import NEVER_STALLED, STALL_MS, STALLED_SOON, outcome, send, write
 from tests.cluster.hanging_site import site as site
 from tests.support import wire

@@ -18,7 +18,7 @@ from odradek.broker.coordinators.groups import loader
 from odradek.broker.coordinators.groups.records import keys
 from odradek.broker.coordinators.transactions import records as transactions
 from odradek.controller.zk.embedded.protocol.records import Acl
-from odradek.controller.zk.embedded.state import acls, owners
+from odradek.controller.zk.embedded.state import acls, tree
 from odradek.controller.zk.embedded.state.machine import Limits, Machine
 from odradek.controller.zk.embedded.state.sessions import Sessions
 from odradek.controller.zk.embedded.state.transactions import (
@@ -250,7 +250,7 @@ def _states() -> dict[str, list[bytes]]:
         SetAclTxn("/a", acl, 1),
         MultiTxn((CreateTxn("/m", b"", acls.OPEN, 0, False), CheckTxn("/m"), DeleteTxn("/m"))),
         ErrorTxn(-101),
-        CreateTxn("/c", b"", acls.OPEN, owners.CONTAINER, False),
+        CreateTxn("/c", b"", acls.OPEN, tree.CONTAINER, False),
         CloseSessionTxn(),
     ]
     machine = Machine(Sessions(1, b"secret"))

@@ -5,8 +5,8 @@ from contextlib import ExitStack
 
 import pytest
 
+from odradek.log.directory.log_dir import LogDir
 from odradek.log.directory.processes import process_directory
-from odradek.log.management.log_dir import LogDir
 from tests.operations.hosts import UNIT
 from tests.support.cluster import HOST
 from tests.support.machines import Machine

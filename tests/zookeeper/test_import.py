@@ -13,8 +13,8 @@ import shutil
 
 import pytest
 
+from odradek.controller.zk.embedded.java.migration import JavaStore
 from odradek.controller.zk.embedded.java.snapshot import read_snapshot
-from odradek.controller.zk.embedded.java.store import JavaStore
 from odradek.controller.zk.embedded.protocol import codes
 from odradek.controller.zk.embedded.protocol.jute import buffer_bytes, int_bytes, text_bytes
 from odradek.controller.zk.embedded.state import acls

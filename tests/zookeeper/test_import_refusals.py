@@ -15,8 +15,7 @@ from unittest import mock
 import pytest
 
 from odradek import Cluster, ClusterError
-from odradek.controller.zk.embedded.java.migration import RECEIPT, import_if_needed
-from odradek.controller.zk.embedded.java.store import JavaStore
+from odradek.controller.zk.embedded.java.migration import RECEIPT, JavaStore, import_if_needed
 from odradek.controller.zk.embedded.storage.frames import StoreError
 from tests.support.paths import ROOT
 from tests.support.release_data import TOPICS

@@ -19,7 +19,7 @@ from odradek.client.groups.offsets import committed_offsets
 from odradek.client.groups.share_offsets import GroupProgress, Progress, progress_of, total_lag
 from odradek.client.groups.view import GroupView, view
 from odradek.client.java_hash import absolute, string_hash
-from odradek.controller.internal_topics import OFFSETS_TOPIC
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from odradek.broker.console.question import cluster_refused
-from odradek.controller.internal_topics import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
+from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 
 LOSSES = {
     OFFSETS_TOPIC: "Every consumer group loses its committed offsets.",

@@ -8,9 +8,8 @@ from enum import Enum, auto
 from typing import Final
 
 from odradek.network.server.requests.connection_info import ConnectionInfo
-from odradek.timer.call_task import CallTask
 from odradek.timer.clock import Clock
-from odradek.timer.timer import Timer
+from odradek.timer.timer import CallTask, Timer
 
 RECONNECT_MS: Final = 1_500
 """The grace exceeds the heartbeat interval by this much, since some clients notice a close only at a heartbeat."""

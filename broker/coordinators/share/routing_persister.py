@@ -27,8 +27,7 @@ from odradek.broker.coordinators.share.persister import (
 from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
-from odradek.timer.lasting import Lasting
-from odradek.timer.news import News
+from odradek.timer.news import Lasting, News
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.share.state.persister")

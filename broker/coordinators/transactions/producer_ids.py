@@ -13,7 +13,7 @@ from typing import NamedTuple, Protocol
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
-from odradek.timer.lasting import Lasting
+from odradek.timer.news import Lasting
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.transactions.producer_ids")

@@ -26,9 +26,9 @@ from odradek.controller.events.drains import DRAIN_MS, EXPECT_MS, PATIENCE_MS
 from odradek.log.directory.admission import GO, Use
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import Drained, DrainOutcome, PlannedChange, PlannedChanges
-from odradek.timer.call_task import CallTask
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import Watched
+from odradek.timer.timer import CallTask
 
 logger = logging.getLogger("broker.replication.replica_manager")
 

@@ -36,9 +36,8 @@ from odradek.broker.replication.leader.follower_signs import NEVER_NS, FollowerS
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.network.server.requests.request import Request
-from odradek.timer.call_task import CallTask
 from odradek.timer.clock import Clock
-from odradek.timer.timer import Timer
+from odradek.timer.timer import CallTask, Timer
 
 logger = logging.getLogger("broker.replication.replica_manager")
 

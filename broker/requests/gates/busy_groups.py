@@ -13,8 +13,7 @@ from odradek.broker.coordinators.groups.group import Group
 from odradek.broker.requests.registry import Call
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.requests.request import Request
-from odradek.timer.call_task import CallTask
-from odradek.timer.timer import Timer
+from odradek.timer.timer import CallTask, Timer
 
 GATED: Final = frozenset(
     ApiKey[name].value

@@ -21,7 +21,7 @@ from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeReques
 from odradek.network.sasl import gssapi_exchange
 from odradek.network.sasl.mechanism import Credential, SaslAuthenticationError, SaslError, ServerMechanism
 from odradek.network.server.connections.authenticator import AuthenticationStep, SessionExpired
-from odradek.timer.never import is_never
+from odradek.timer.clock import is_never
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Message

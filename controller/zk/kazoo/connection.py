@@ -13,7 +13,11 @@ All of this runs on kazoo's connection thread. kazoo has no public hooks for it,
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import logging
+import socket
+import threading
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from kazoo.client import KazooClient
@@ -24,12 +28,16 @@ from kazoo.retry import ForceRetryError
 
 from odradek.controller.zk.kazoo.handlers import Change
 from odradek.controller.zk.kazoo.outages import ServerNews
-from odradek.controller.zk.kazoo.resolver import Address as Address
-from odradek.controller.zk.kazoo.resolver import Resolver
 from odradek.controller.zk.kazoo.watches import Watches, WatchKind
 from odradek.controller.zk.ops import Code
 from odradek.timer.chance import SystemChance
+from odradek.timer.executor import ThreadExecutor
 
+Address = tuple[str, str, int]
+"""Host name, IP address and port."""
+_Server = tuple[str, int]
+
+_GRACE_S = 0.2
 # Event type: the change that it reports, and the watches that it uses up.
 _EVENTS = {
     connection.CREATED_EVENT: (Change.CREATED, (WatchKind.DATA, WatchKind.EXISTS)),
@@ -48,6 +56,44 @@ _SET_WATCHES_XID = -8
 # A standalone server that is still loading its data accepts connections that it neither serves nor closes. Waiting the
 # whole session timeout on one would expire the session, so the first silent reconnect gets a third of it at most.
 _RECONNECT_SHARES = 3
+
+
+class Resolver:
+    """Resolves the names of ZooKeeper's servers side by side, so that a slow one does not hold up the others.
+
+    It is for one thread. A lookup cannot be cancelled, so each server has at most one under way.
+    """
+
+    def __init__(self, servers: Sequence[_Server], logger: logging.Logger) -> None:
+        self._logger = logger
+        self._changed = threading.Condition()
+        self._found: dict[_Server, list[Address]] = {(host.strip(), port): [] for host, port in servers}
+        self._under_way: set[_Server] = set()
+
+    def addresses(self, must_stop: Callable[[], bool]) -> list[Address]:
+        """Look all names up again. A slow one keeps its last addresses, and is awaited only while no server has one."""
+        with self._changed:
+            lookups = ThreadExecutor("zk-resolver", len(self._found))
+            for server in self._found.keys() - self._under_way:
+                self._under_way.add(server)
+                lookups.submit(partial(self._look_up, server))
+            lookups.shutdown(0)
+            while not self._changed.wait_for(lambda: not self._under_way, _GRACE_S):
+                if any(self._found.values()) or must_stop():
+                    break
+            return [address for found in self._found.values() for address in found]
+
+    def _look_up(self, server: _Server) -> None:
+        (host, port), found = server, []
+        try:
+            found = [(host, str(each[4][0]), port) for each in socket.getaddrinfo(host, port, 0, 0, socket.IPPROTO_TCP)]
+        except OSError as error:
+            self._logger.warning("Cannot resolve %s: %s", host, error)
+        finally:
+            with self._changed:
+                self._found[server] = found
+                self._under_way.discard(server)
+                self._changed.notify()
 
 
 class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]

@@ -1,7 +1,7 @@
 """One ZooKeeper session over one kazoo client: pipelined requests, one-shot watches, no recipes.
 
 kazoo drops its watches when the connection breaks and would open a new session by itself after an expiry. Neither is
-wanted here: `kazoo_connection` restores the watches after a reconnect of the same session, and after the session is
+wanted here: `connection.py` restores the watches after a reconnect of the same session, and after the session is
 lost this client never connects again.
 """
 
@@ -16,8 +16,8 @@ from kazoo import exceptions as kazoo_errors
 from kazoo.client import KazooClient
 from kazoo.protocol import serialization
 from kazoo.protocol.states import KazooState, KeeperState, ZnodeStat
+from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE, READ_ACL_UNSAFE
 
-from odradek.controller.zk.kazoo.acl import acl_for
 from odradek.controller.zk.kazoo.connection import FailoverConnection
 from odradek.controller.zk.kazoo.handlers import Change, HandlerTable
 from odradek.controller.zk.kazoo.meters import SessionMeters
@@ -44,6 +44,8 @@ from odradek.controller.zk.ops import (
 from odradek.controller.zk.session import AuthenticationFailedError, ConnectTimeoutError, SessionExpiredError
 
 logger = logging.getLogger("controller.zk.kazoo_handle")
+
+_SENSITIVE_PREFIXES = ("/config/users", "/config/brokers", "/delegation_token/tokens")
 
 _CODES = {code.value: code for code in Code}
 # A waiter looks at the state of the handle this often, in case kazoo dropped its request without an answer.
@@ -177,7 +179,7 @@ class KazooHandle:
                 return client.get_children_async(self._full(path), watch=watcher, include_data=True)
             case Create(path, data, ephemeral, sequential):
                 return client.create_async(
-                    self._full(path), data, acl_for(path, self._secure_acls), ephemeral, sequential
+                    self._full(path), data, _acl_for(path, self._secure_acls), ephemeral, sequential
                 )
             case Delete(path, version):
                 return client.delete_async(self._full(path), version)
@@ -229,7 +231,7 @@ class KazooHandle:
     def create_absolute(self, path: str) -> Code:
         """Create a persistent znode with null data outside of the chroot, and wait."""
         request = Create(path)
-        pending = self._client.create_async(path, None, acl_for(path, self._secure_acls))
+        pending = self._client.create_async(path, None, _acl_for(path, self._secure_acls))
         return self.await_response(request, pending).code
 
     def _response(self, request: Request, value: Any) -> Response:
@@ -270,7 +272,7 @@ class KazooHandle:
         match request:
             case Create(path, data, ephemeral, sequential):
                 flags = (1 if ephemeral else 0) | (2 if sequential else 0)
-                return serialization.Create(self._full(path), data, acl_for(path, self._secure_acls), flags)
+                return serialization.Create(self._full(path), data, _acl_for(path, self._secure_acls), flags)
             case Delete(path, version):
                 return serialization.Delete(self._full(path), version)
             case SetData(path, data, version):
@@ -341,6 +343,20 @@ class KazooHandle:
             raise AuthenticationFailedError
         if self.lost:
             raise SessionExpiredError
+
+
+def _acl_for(path: str, secure: bool) -> list[object]:
+    """The ACL entries for a new znode at `path` (below the chroot). They are never changed afterwards.
+
+    With `secure` (`zookeeper.set.acl`), secrets are for the creator only and everything else can be read by anyone,
+    except `/consumers` itself, where old clients created their own znodes.
+    """
+    if not secure or path == "/consumers":
+        return list(OPEN_ACL_UNSAFE)
+    acl: list[object] = list(CREATOR_ALL_ACL)
+    if not path.startswith(_SENSITIVE_PREFIXES):
+        acl += READ_ACL_UNSAFE
+    return acl
 
 
 def _stat(stat: ZnodeStat) -> Stat:

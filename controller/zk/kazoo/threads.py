@@ -14,6 +14,7 @@ import errno
 import selectors
 import socket
 import ssl
+import threading
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
@@ -21,10 +22,47 @@ from typing import Any
 from kazoo.handlers.threading import KazooTimeoutError, SequentialThreadingHandler
 
 from odradek.controller.zk.kazoo.outages import ServerNews
-from odradek.controller.zk.kazoo.wakeup import Wakeup
 from odradek.timer.clock import SystemClock
 
 TlsContext = Callable[[], ssl.SSLContext]
+
+
+class _Wakeup:
+    """Both ends of kazoo's socket pair, with a `send` that never blocks.
+
+    kazoo writes one byte for each request, and only its connection thread reads them, while it is connected. A real
+    socket pair is full after a few hundred writes. This one counts the bytes and holds at most one.
+    """
+
+    def __init__(self) -> None:
+        self._reader, self._writer = socket.socketpair()
+        self._lock = threading.Lock()
+        self._count = 0
+
+    def fileno(self) -> int:
+        """Readable while more was sent than received."""
+        return self._reader.fileno()
+
+    def send(self, data: bytes) -> int:
+        with self._lock:
+            if not self._count:
+                self._writer.send(b"\0")
+            self._count += len(data)
+        return len(data)
+
+    def recv(self, size: int) -> bytes:
+        with self._lock:
+            taken = min(size, self._count)
+            self._count -= taken
+            if taken and not self._count:
+                self._reader.recv(1)
+        return bytes(taken)
+
+    def close(self) -> None:
+        with self._lock:
+            self._count = 0
+            self._reader.close()
+            self._writer.close()
 
 
 class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
@@ -78,8 +116,8 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
     def _run_marker(self, name: str) -> None:
         self._markers_run[name] += 1
 
-    def create_socket_pair(self) -> tuple[Wakeup, Wakeup]:
-        wakeup = Wakeup()
+    def create_socket_pair(self) -> tuple[_Wakeup, _Wakeup]:
+        wakeup = _Wakeup()
         return wakeup, wakeup
 
     def create_connection(self, *args: Any, **kwargs: Any) -> Any:

@@ -10,12 +10,11 @@ from __future__ import annotations
 
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from odradek.log.partition.local.coalesced import Coalesced
-from odradek.timer.executor import run_logged
+from odradek.timer.executor import Work, run_logged
 
 if TYPE_CHECKING:
     from odradek.timer.scheduler import Scheduler
@@ -35,7 +34,7 @@ class BackgroundWrites:
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
         self._lock = threading.Lock()
-        self.coalesced = Coalesced()
+        self.coalesced = _Coalesced()
         self._holders = 0
         self._waiting: deque[Callable[[], None]] = deque()
         self._delayed: list[Callable[[], None]] = []
@@ -105,3 +104,37 @@ class BackgroundWrites:
                 # The scheduler logs it; those behind it have their turn all the same.
                 self._start(1)
                 raise
+
+
+class _Coalesced:
+    """Writes of a log's current state, of which one stands for all requests before it.
+
+    Keeps at most one task for each key queued or running, however slow the disk is. Thread-safe.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._is_wanted: dict[Hashable, bool] = {}
+        """For each key that has a task, whether a request has come that the task has not begun to serve."""
+
+    def request(self, key: Hashable, write: Work, submit: Callable[[Work], None]) -> None:
+        """Have `write` begin after this call. If it is running now, it joins the end of the queue once it is done."""
+
+        def task() -> None:
+            with self._lock:
+                self._is_wanted[key] = False
+            try:
+                write()
+            finally:
+                with self._lock:
+                    is_wanted = self._is_wanted.pop(key)
+                    if not self._is_wanted:
+                        self._is_wanted = {}  # a dictionary keeps the size that thousands of new logs have given it
+                if is_wanted:
+                    self.request(key, write, submit)
+
+        with self._lock:
+            has_task = key in self._is_wanted
+            self._is_wanted[key] = True
+        if not has_task:
+            submit(task)

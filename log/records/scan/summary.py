@@ -1,7 +1,7 @@
 """Selects who reads the bytes of produced batches: the C module `walk` if it was built, otherwise Python.
 
 `summarize(data, count, start, end)` validates the `count` records that must fill `data[start:end]` exactly. It returns
-the fields of `log.records.record_walk.WalkResult` as a plain tuple, and raises InvalidRecordError for a malformed
+the fields of `WalkResult` as a plain tuple, and raises InvalidRecordError for a malformed
 record or a range outside `data`. `data` is any contiguous buffer.
 
 `scan(records, max_size, stop, budget)` reads a batch: its header, its checksum and, through `budget.expand` if they are
@@ -22,7 +22,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
     from odradek.log.records.append_types import CheckedBatch
@@ -60,3 +60,21 @@ def _select() -> tuple[Summarize, Scan, Split | None, Follow | None, str | None]
 
 summarize, scan, split, follow, FALLBACK_NOTICE = _select()
 IS_NATIVE = FALLBACK_NOTICE is None
+
+
+class WalkResult(NamedTuple):
+    """What a walk saw. Deltas are relative to the batch's base timestamp; 0 and 0 when there is no record."""
+
+    max_timestamp_delta: int
+    min_timestamp_delta: int
+    offsets_in_sequence: bool
+    null_keys: bool
+
+
+def walk_records(data: bytes | bytearray, count: int, start: int = 0, end: int | None = None) -> WalkResult:
+    """Walks `count` records that must fill `data`, or its part from `start` to `end`, exactly.
+
+    `offsets_in_sequence` tells whether the offset deltas are 0, 1, 2 and so on. Raises InvalidRecordError when a record
+    breaks the format, as `log.records.record.iter_records` does.
+    """
+    return WalkResult(*summarize(data, count, start, len(data) if end is None else end))

@@ -10,8 +10,8 @@ from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.handles import pread_fully
 from odradek.log.partition.damage import readable_until
-from odradek.log.partition.locks import both_locks
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.state import both_locks
 from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, peek
 from odradek.log.remote import upload
 from odradek.log.remote.leader.writer import Leadership

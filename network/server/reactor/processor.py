@@ -37,7 +37,7 @@ from odradek.network.server.requests.handler_pool import Handler
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.metrics import RequestMetrics
 from odradek.platform.disk import Block, awaited
-from odradek.timer.spares import MAX_SPARES
+from odradek.timer.executor import MAX_SPARES
 
 if TYPE_CHECKING:
     from odradek.network.sasl.mechanism import Credential

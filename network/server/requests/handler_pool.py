@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from odradek.network.server.requests.channel import ChannelClosed, RequestChannel
 from odradek.network.server.requests.request import Request
 from odradek.platform.disk import Block, awaited
-from odradek.timer.spares import Spares
+from odradek.timer.executor import Spares
 
 if TYPE_CHECKING:
     from odradek.timer.metrics import Meter

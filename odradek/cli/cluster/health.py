@@ -24,7 +24,7 @@ from odradek.client.offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client.placement.machines import Machines, ask_machines
 from odradek.controller.elections.quorum import default_min_isr, machines_of, spare
 from odradek.log.config import BY_MACHINES
-from odradek.log.segments.salvaged import committed_in
+from odradek.log.segments.salvage import committed_in
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata

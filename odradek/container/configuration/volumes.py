@@ -10,10 +10,9 @@ from typing import NamedTuple
 
 from odradek.container.configuration import mounted
 from odradek.container.plan import Plan, RefusedError, has_placeholder, items
-from odradek.log.directory.files import LOST_AND_FOUND
+from odradek.log.directory.files import EMBEDDED_ZOOKEEPER, LOST_AND_FOUND
 from odradek.log.directory.life_note import NOTE_FILE
 from odradek.log.files.meta_properties import META_PROPERTIES
-from odradek.log.management.log_dir import EMBEDDED_ZOOKEEPER
 from odradek.timer.plurals import counted
 
 OWN = "/var/lib/odradek/data"

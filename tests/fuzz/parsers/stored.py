@@ -11,7 +11,7 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import iter_keys, iter_records, record_bytes
-from odradek.log.records.scan.record_walk import walk_records
+from odradek.log.records.scan.summary import walk_records
 
 NOW = 1_700_000_000_000
 

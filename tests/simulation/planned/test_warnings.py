@@ -1,7 +1,7 @@
 """What is normal for a moment is not warned of, unless it lasts. Broker 1 leads, and broker 4 is the controller."""
 
 from odradek.timer.clock import ManualClock
-from odradek.timer.lasting import PATIENCE_MS, Lasting
+from odradek.timer.news import PATIENCE_MS, Lasting
 from tests.simulation.planned.test_drains import site as site
 
 

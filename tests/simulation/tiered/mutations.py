@@ -18,7 +18,7 @@ from odradek.log.files.names import segment_bases
 from odradek.log.recovery import loader
 from odradek.log.remote import intent, lineage, manifest_format, reader, rebuilding, upload
 from odradek.log.remote.batches import NO_PRODUCERS
-from odradek.log.remote.leader import alignment, retention, settings_check, takeover, task, writer
+from odradek.log.remote.leader import alignment, retention, takeover, task, writer
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.store.layout import base_offset_of, writer_epoch
 from tests.simulation.invariants import Invariant
@@ -93,7 +93,7 @@ def a_deposed_leader_claims_the_manifest_again(patch: Patch) -> None:
 @MUTATIONS.add(Invariant.MANIFEST_OBJECTS)
 def a_sweep_takes_the_objects_of_later_leaders(patch: Patch) -> None:
     """The deposed leaders here cannot reach ZooKeeper, and would delete nothing for that reason alone."""
-    patch.setattr(settings_check.SettingsCheck, "may_delete", lambda self, config: True)
+    patch.setattr(task.SettingsCheck, "may_delete", lambda self, config: True)
     deletable = task.deletable
 
     def with_later(writer, since):
@@ -229,7 +229,7 @@ def settings_that_have_gone_back_are_believed(patch: Patch) -> None:
 
 @of_recoveries(Invariant.UPLOADS_SURVIVE)
 def a_log_start_from_doubted_settings_deletes(patch: Patch) -> None:
-    patch.setattr(settings_check, "replace", lambda it, doubted_below=0, **changes: replace(it, **changes))
+    patch.setattr(task, "replace", lambda it, doubted_below=0, **changes: replace(it, **changes))
 
 
 @of_recoveries(Invariant.UPLOADS_SURVIVE)

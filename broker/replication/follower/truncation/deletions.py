@@ -21,8 +21,8 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.repair.peers import NO_ANSWER
 from odradek.log.cleaner.compacted import Removals, change_removals, removals_of
 from odradek.log.management.set_aside import superseding
-from odradek.log.partition.notes import CatchUp
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.state import CatchUp
 from odradek.log.records.batch import Buffer
 from odradek.log.records.stored_checks import is_complete
 from odradek.network.protocol.replica_tags import LogSummary

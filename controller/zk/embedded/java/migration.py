@@ -12,21 +12,112 @@ An import writes a receipt, then one snapshot. The snapshot's rename commits it:
 
 from __future__ import annotations
 
+import hashlib
+import itertools
 import json
+import re
+import shlex
 import struct
 from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from odradek.controller.zk.embedded.java import conflicts
-from odradek.controller.zk.embedded.java.store import JavaStore
-from odradek.controller.zk.embedded.state.machine import Machine
+from odradek.controller.zk.embedded.java.replay import Replay
+from odradek.controller.zk.embedded.java.snapshot import read_snapshot
+from odradek.controller.zk.embedded.java.transaction_log import read_log
+from odradek.controller.zk.embedded.protocol.jute import JuteError
+from odradek.controller.zk.embedded.state.machine import Limits, Machine
+from odradek.controller.zk.embedded.state.sessions import Sessions
 from odradek.controller.zk.embedded.storage import snapshots
 from odradek.controller.zk.embedded.storage.frames import StoreError, write_durably
 from odradek.controller.zk.embedded.storage.store import FileStore
 
+# Where `--java` keeps the files, where the official image keeps the logs, and the layout of ZooKeeper's own dataDir.
+_FOLDERS = ("data/version-2", "datalog/version-2", "version-2")
+_MAX_CLUSTER_IDS = 3
 RECEIPT = "imported.json"
 _ACL_SCHEMES = ("world", "digest", "ip")
+
+
+class JavaStore:
+    """The snapshots and transaction logs below a data directory, oldest first. `folders` is empty if there are none."""
+
+    def __init__(self, directory: Path) -> None:
+        """Raises OSError: a folder that cannot be listed must not pass for an empty one."""
+        self._directory = directory
+        folders = [directory / name for name in _FOLDERS]
+        paths = [path for folder in folders if folder.is_dir() for path in folder.iterdir()]
+        self._snapshots = _numbered(paths, "snapshot")
+        self._logs = _numbered(paths, "log")
+        self.folders = sorted({path.parent for _, path in self._snapshots + self._logs})
+
+    def fingerprint(self) -> str:
+        """Of names and contents, so that it survives a copy of the directory. Raises OSError."""
+        digest = hashlib.sha256()
+        for _, path in self._snapshots + self._logs:
+            with path.open("rb") as file:
+                digest.update(path.name.encode() + hashlib.file_digest(file, "sha256").digest())
+        return digest.hexdigest()
+
+    def recover(self, warn: Callable[[str], None]) -> Machine:
+        """The newest intact snapshot and every transaction after it. Raises StoreError and OSError."""
+        self._check_layout()
+        skipped: list[str] = []
+        for zxid, path in reversed(self._snapshots):
+            try:
+                replay = Replay(read_snapshot(path), zxid)
+                break
+            except StoreError as error:
+                skipped.append(str(error))
+        else:
+            raise StoreError(skipped[0] if skipped else f"{self.folders[0]} has transaction logs but no snapshot")
+        try:
+            self._replay_logs(replay)
+        except StoreError as error:
+            raise StoreError("; ".join([*skipped[:1], str(error)])) from error
+        if skipped:
+            warn(f"used {path.name} and the transaction log, because {skipped[0]}")
+        sessions = Sessions(1, b"")
+        for session_id, timeout_ms in replay.sessions.items():
+            sessions.add(session_id, timeout_ms, 0)
+        return Machine(sessions, tree=replay.tree(), zxid=replay.zxid)
+
+    def _check_layout(self) -> None:
+        if any(len({path.parent for _, path in files}) > 1 for files in (self._snapshots, self._logs)):
+            raise StoreError(
+                f"{' and '.join(map(str, self.folders))} belong to different servers; move one out of the data "
+                "directory"
+            )
+        # `--java` writes zoo.cfg and never uses a separate dataLogDir; its first log begins with the first client.
+        if not self._logs and (self._snapshots[-1][0] or not (self._directory / "zoo.cfg").exists()):
+            raise StoreError(f"{self.folders[0]} has no transaction log; copy the files of dataLogDir into it")
+
+    def _replay_logs(self, replay: Replay) -> None:
+        start = max((zxid for zxid, _ in self._logs if zxid <= replay.zxid + 1), default=0)
+        for first_zxid, path in self._logs:
+            if first_zxid < start:
+                continue
+            if _is_gap(replay.zxid, first_zxid):
+                raise StoreError(f"the transactions between zxid {replay.zxid:#x} and {path} are missing")
+            for entry in read_log(path, first_zxid):
+                try:
+                    if entry.zxid > replay.zxid:
+                        replay.apply(entry)
+                except JuteError as error:
+                    raise StoreError(f"{path} is damaged at zxid {entry.zxid:#x}: {error}") from error
+        newest_zxid, newest = self._snapshots[-1]
+        if _is_gap(replay.zxid, newest_zxid + 1):
+            raise StoreError(f"the transactions between zxid {replay.zxid:#x} and {newest} are missing")
+
+
+def _numbered(paths: list[Path], kind: str) -> list[tuple[int, Path]]:
+    name = re.compile(rf"{kind}\.([0-7]?[0-9a-f]{{1,15}})(\.gz|\.snappy)?")
+    return sorted((int(match[1], 16), path) for path in paths if (match := name.fullmatch(path.name)))
+
+
+def _is_gap(zxid: int, following: int) -> bool:
+    """The low 32 bits of a zxid start again at 1 after each election of an ensemble."""
+    return following > zxid + 1 and following & 0xFFFFFFFF > 1
 
 
 class _Receipt(NamedTuple):
@@ -49,7 +140,7 @@ def import_if_needed(directory: Path, log: Callable[[str], None]) -> dict[int, b
             problem = f"{directory} has two ZooKeeper stores"
             if receipt is not None:
                 problem += ", and the Java server's has changed since it was imported"
-            raise StoreError(conflicts.explain(problem, directory, java, _embedded_files(directory)))
+            raise StoreError(explain(problem, directory, java, _embedded_files(directory)))
     return {session_id: _java_password(session_id) for session_id in receipt.sessions} if receipt else {}
 
 
@@ -62,7 +153,7 @@ def check_no_embedded_store(directory: Path) -> None:
     if not java.folders:
         raise StoreError(f"{problem}. Start without --java to use this data, or choose another --data-dir.")
     with FileStore(directory):
-        raise StoreError(conflicts.explain(problem, directory, java, embedded))
+        raise StoreError(explain(problem, directory, java, embedded))
 
 
 def _embedded_files(directory: Path) -> list[str]:
@@ -86,7 +177,7 @@ def _import(java: JavaStore, directory: Path, log: Callable[[str], None]) -> _Re
     receipt = _Receipt(fingerprint, machine.zxid, list(machine.sessions.live))
     write_durably(directory / RECEIPT, json.dumps(receipt._asdict()).encode())
     snapshots.write_snapshot(directory, machine)
-    log(f"imported {java.folders[0]} ({conflicts.summary(machine)}); the original is unchanged and no longer used")
+    log(f"imported {java.folders[0]} ({summary(machine)}); the original is unchanged and no longer used")
     return receipt
 
 
@@ -117,3 +208,49 @@ def _java_password(session_id: int) -> bytes:
         state = (state * multiplier + 11) % (1 << 48)
         words.append(state >> 16)
     return struct.pack("<4I", *words)
+
+
+def explain(problem: str, directory: Path, java: JavaStore, embedded_files: list[str]) -> str:
+    """The error message for a directory with two stores: the content of each, and the command that selects it.
+
+    The caller holds the directory's lock. The commands delete and overwrite nothing.
+    """
+
+    def embedded() -> Machine:
+        return snapshots.recover(directory, Sessions(1, b""), Limits(), 0, snapshots.files(directory, "log"))
+
+    backup = _unused(directory / "embedded")
+    patterns = " ".join(f"{shlex.quote(str(directory))}/{pattern}" for pattern in embedded_files)
+    moves = " && ".join(f"mv {shlex.quote(str(folder))} {_unused(folder)}" for folder in java.folders)
+    return (
+        f"{problem}.\n"
+        f"  Java store: {_describe(lambda: java.recover(lambda warning: None))}\n"
+        f"  embedded store: {_describe(embedded)}\n"
+        "Keep the one with your topics and the cluster.id of the brokers' meta.properties.\n"
+        "To keep the Java store, run this and start again:\n"
+        f"  mkdir {backup} && mv {patterns} {backup}\n"
+        "To keep the embedded store, run this and start without --java:\n"
+        f"  {moves}"
+    )
+
+
+def summary(machine: Machine) -> str:
+    """The facts by which an operator recognizes a store, over all chroots."""
+    nodes = machine.tree.nodes
+    topics = sum(node.child_count for path, node in nodes.items() if path.endswith("/brokers/topics"))
+    payloads = b"".join(node.data or b"" for path, node in nodes.items() if path.endswith("/cluster/id"))
+    ids = b" ".join(re.findall(rb'"id":\s*"([\w-]+)"', payloads)[:_MAX_CLUSTER_IDS]).decode() or "none"
+    return f"{topics} topics, cluster id {ids}, {machine.tree.count_below('/')} znodes, last zxid {machine.zxid:#x}"
+
+
+def _describe(recover: Callable[[], Machine]) -> str:
+    try:
+        return summary(recover())
+    except (StoreError, OSError) as error:
+        return f"unreadable ({error})"
+
+
+def _unused(path: Path) -> str:
+    """A free name beside `path`, quoted for the shell."""
+    names = (path.with_name(f"{path.name}.unused-{number}") for number in itertools.count(1))
+    return shlex.quote(str(next(name for name in names if not name.exists())))

@@ -16,7 +16,7 @@ from odradek.controller.zk.embedded.java.transaction_log import Entry
 from odradek.controller.zk.embedded.protocol import codes
 from odradek.controller.zk.embedded.protocol.decoding import decode_acls
 from odradek.controller.zk.embedded.protocol.jute import JuteError, Reader
-from odradek.controller.zk.embedded.state import owners
+from odradek.controller.zk.embedded.state import tree as owners
 from odradek.controller.zk.embedded.state.tree import Node, Tree
 from odradek.controller.zk.embedded.storage.frames import StoreError
 

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from odradek.controller.zk.embedded.protocol import codes, records
 from odradek.controller.zk.embedded.protocol.codes import Refused
 from odradek.controller.zk.embedded.protocol.records import Acls
-from odradek.controller.zk.embedded.state import acls, owners, paths
+from odradek.controller.zk.embedded.state import acls
+from odradek.controller.zk.embedded.state import tree as owners
 from odradek.controller.zk.embedded.state.acls import Identity
 from odradek.controller.zk.embedded.state.transactions import (
     CheckTxn,
@@ -21,6 +23,13 @@ from odradek.controller.zk.embedded.state.transactions import (
     SetDataTxn,
 )
 from odradek.controller.zk.embedded.state.tree import Node, Tree
+
+# Neither created nor deleted by anybody.
+RESERVED = frozenset({"", "/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"})
+
+# Control characters, surrogates, the private area and the specials at the end of the basic plane; Java sees every
+# character beyond that plane as two surrogates.
+_ILLEGAL = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\uf8ff\ufff0-\uffff\U00010000-\U0010ffff]|//|/\\.{1,2}(?=/|$)")
 
 
 class Draft(NamedTuple):
@@ -69,13 +78,13 @@ class Preparer:
         has_ttl = flags in codes.TTL_FLAGS
         if has_ttl != (kind == codes.CREATE_TTL) or (has_ttl and not 0 < request.ttl <= owners.MAX_TTL_MS):
             raise Refused(codes.BAD_ARGUMENTS)
-        above = paths.parent_of(path)
+        above = parent_of(path)
         acl = acls.resolve(request.acl, self._identities)
         parent = self._node(above)
         acls.check(parent.acl, codes.CREATE_CHILD, self._identities)
         if flags in codes.SEQUENTIAL_FLAGS:
             path = f"{path}{parent.cversion:010d}"
-        paths.validate(path)
+        validate(path)
         if self._find(path) is not None:
             raise Refused(codes.NODE_EXISTS)
         if parent.owner and owners.is_session(parent.owner):
@@ -95,8 +104,8 @@ class Preparer:
 
     def delete(self, request: records.Delete) -> DeleteTxn:
         path = request.path
-        above = paths.parent_of(path)
-        if path in paths.RESERVED:
+        above = parent_of(path)
+        if path in RESERVED:
             raise Refused(codes.BAD_ARGUMENTS)
         parent = self._node(above)
         acls.check(parent.acl, codes.DELETE_CHILD, self._identities)
@@ -109,8 +118,8 @@ class Preparer:
     def delete_container(self, request: records.DeleteContainer) -> DeleteTxn:
         """Of the server's own reaper, which asks for no permission."""
         path = request.path
-        above = paths.parent_of(path)
-        if path in paths.RESERVED:
+        above = parent_of(path)
+        if path in RESERVED:
             raise Refused(codes.BAD_ARGUMENTS)
         node = self._node(path)
         if node.child_count:
@@ -127,7 +136,7 @@ class Preparer:
         return SetDataTxn(request.path, request.data, version)
 
     def set_acl(self, request: records.SetAcl) -> SetAclTxn:
-        paths.validate(request.path)
+        validate(request.path)
         acl = acls.resolve(request.acl, self._identities)
         node = self._node(request.path)
         acls.check(node.acl, codes.ADMIN, self._identities)
@@ -140,7 +149,7 @@ class Preparer:
         return CheckTxn(request.path)
 
     def _at(self, path: str) -> Node | Draft:
-        paths.validate(path)
+        validate(path)
         return self._node(path)
 
     def _node(self, path: str) -> Node | Draft:
@@ -167,6 +176,25 @@ class Preparer:
         self._drafts[path] = draft
         if path in ("", "/"):
             self._drafts[""] = self._drafts["/"] = draft
+
+
+def validate(path: str) -> None:
+    """Raises Refused(BAD_ARGUMENTS) unless the path is absolute, normal and free of odd characters."""
+    if path == "/":
+        return
+    if not path.startswith("/") or path.endswith("/") or _ILLEGAL.search(path):
+        raise Refused(codes.BAD_ARGUMENTS)
+
+
+def parent_of(path: str) -> str:
+    """The parent of a path that is to be created or deleted; "" is the root's own name there.
+
+    Raises Refused(BAD_ARGUMENTS) for what has no slash.
+    """
+    parent, slash, _ = path.rpartition("/")
+    if not slash or "\0" in path:
+        raise Refused(codes.BAD_ARGUMENTS)
+    return parent
 
 
 def _check_version(current: int, expected: int) -> None:

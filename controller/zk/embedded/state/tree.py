@@ -1,4 +1,7 @@
-"""The znodes, and what a transaction does to them."""
+"""The znodes, and what a transaction does to them.
+
+The ephemeralOwner of a znode says what kind it is: 0, a session, a container, or a time to live.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +9,7 @@ from collections.abc import Callable, Iterable
 
 from odradek.controller.zk.embedded.protocol import codes, records
 from odradek.controller.zk.embedded.protocol.records import Acl, Acls, Stat
-from odradek.controller.zk.embedded.state import acls, owners
+from odradek.controller.zk.embedded.state import acls
 from odradek.controller.zk.embedded.state.transactions import (
     CheckTxn,
     CreateTxn,
@@ -18,12 +21,32 @@ from odradek.controller.zk.embedded.state.transactions import (
     Transaction,
 )
 
+CONTAINER = -(1 << 63)
+_TTL_MASK = 0xFF << 56
+MAX_TTL_MS = (1 << 40) - 1
 Result = records.Created | records.Deleted | records.Stated | records.Checked | records.Failed
 # What happened (a node event), to which path, under which list.
 OnEvent = Callable[[int, str, Acls], None]
-
 _MAX_SHARED_LISTS = 10_000
 _READ_ONLY: Acls = (Acl(codes.READ, "world", "anyone"),)
+
+
+def ttl_owner(ttl_ms: int) -> int:
+    """As a signed 64-bit number, like all owners."""
+    return (_TTL_MASK | ttl_ms) - (1 << 64)
+
+
+def _is_ttl(owner: int) -> bool:
+    return owner < 0 and owner & _TTL_MASK == _TTL_MASK
+
+
+def _ttl_of(owner: int) -> int:
+    return owner & MAX_TTL_MS
+
+
+def is_session(owner: int) -> bool:
+    """Whether the node goes with a session."""
+    return owner != 0 and owner != CONTAINER and not _is_ttl(owner)
 
 
 class Node:
@@ -128,7 +151,7 @@ class Tree:
         self.data_size += len(path) + len(node.data or b"")
         owner = node.owner
         if owner:
-            if owners.is_session(owner):
+            if is_session(owner):
                 self.ephemerals.setdefault(owner, {})[path] = None
             else:
                 self.mortal[path] = None
@@ -188,7 +211,7 @@ class Tree:
         parent.pzxid = zxid
         self.data_size -= len(path) + len(node.data or b"")
         if node.owner:
-            if owners.is_session(node.owner):
+            if is_session(node.owner):
                 mine = self.ephemerals[node.owner]
                 del mine[path]
                 if not mine:
@@ -218,8 +241,8 @@ class Tree:
             if node.children:
                 continue
             age = wall_ms - node.mtime
-            if owners.is_ttl(node.owner):
-                if age > owners.ttl_of(node.owner):
+            if _is_ttl(node.owner):
+                if age > _ttl_of(node.owner):
                     found.append(path)
             elif node.cversion > 0 or 0 < never_used_ms < age:
                 found.append(path)

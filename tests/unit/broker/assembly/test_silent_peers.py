@@ -15,7 +15,7 @@ from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.cluster.controller_channel import ControllerChannel, connector
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.waiting.action_queue import ActionQueue
-from odradek.controller.channel import connection as broker_connection
+from odradek.controller.channel import manager as broker_connection
 from odradek.controller.channel.manager import ChannelManager
 from odradek.network.client.connection import ConnectionFailed, RequestTimedOut
 from odradek.network.protocol.api import ApiKey

@@ -5,8 +5,7 @@ from random import Random
 
 import pytest
 
-from odradek.controller.topics.full_placement import avoid_full_brokers
-from odradek.controller.topics.placement import assign_replicas
+from odradek.controller.topics.placement import assign_replicas, avoid_full_brokers
 from odradek.timer.chance import SeededChance
 
 

@@ -20,8 +20,7 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages import leader_and_isr, stop_replica
 from odradek.platform.disk import CALLS, awaited, watched, watched_read
 from odradek.timer.clock import SystemClock
-from odradek.timer.executor import ThreadExecutor
-from odradek.timer.spares import MAX_SPARES
+from odradek.timer.executor import MAX_SPARES, ThreadExecutor
 from odradek.timer.traced_lock import WAITS, TracedLock
 from odradek.timer.worker import Workers
 from tests.support.cluster import ROOT

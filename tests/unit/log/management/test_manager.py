@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from odradek.log.directory.files import LogDirLockedError
 from odradek.log.errors import (
     InconsistentMetadataError,
     InconsistentTopicIdError,
@@ -13,7 +14,6 @@ from odradek.log.errors import (
     StorageError,
 )
 from odradek.log.files.meta_properties import MetaProperties, read_meta_properties
-from odradek.log.management.log_dir import LogDirLockedError
 from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.local.background import DELAY_MS
 from odradek.log.partition.partition_log import PartitionLog
@@ -79,7 +79,8 @@ def test_a_directory_in_use_is_refused(tmp_path: Path) -> None:
 
     Broker(tmp_path).start()
     code = (
-        "import sys; from odradek.log.management.log_dir import LogDir, LogDirLockedError\n"
+        "import sys; from odradek.log.directory.log_dir import LogDir\n"
+        "from odradek.log.directory.files import LogDirLockedError\n"
         "try: LogDir(sys.argv[1]).lock()\n"
         "except LogDirLockedError as e: print(e); sys.exit(7)"
     )

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from odradek.log.partition import stored_batches
+from odradek.log.partition import producer_replay
 from odradek.log.producers import unstable_transactions
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.records.batch import MAX_INT32, RecordBatch
@@ -48,9 +48,9 @@ def test_the_state_and_the_index_are_those_of_the_checked_way(tmp_path, seed):
     while batches:
         count = rng.choice((1, 5, 40, 40, 300))
         part, batches = batches[:count], batches[count:]
-        stored_batches.load_producers(ours, part, index)
+        producer_replay.load_producers(ours, part, index)
         for each in part:
-            if txn := stored_batches.apply_checked(checked, each):
+            if txn := producer_replay.apply_checked(checked, each):
                 aborted += [AbortedTxn(*txn[:3], checked.last_stable_offset(txn))] * txn.is_aborted
                 ended.append(txn)
                 checked.complete_txn(txn)
@@ -77,8 +77,8 @@ def test_a_recovery_does_not_write_parse_or_sort_for_each_abort(tmp_path, monkey
             for owner, name in (
                 (os, "open"),
                 (unstable_transactions, "sorted"),
-                (stored_batches, "apply_checked"),
-                (stored_batches, "marker_of"),
+                (producer_replay, "apply_checked"),
+                (producer_replay, "marker_of"),
             ):
                 counted.append(Mock(wraps=getattr(owner, name)))
                 patch.setattr(owner, name, counted[-1])

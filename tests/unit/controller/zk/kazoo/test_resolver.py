@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from odradek.controller.zk.kazoo.resolver import Resolver
+from odradek.controller.zk.kazoo.connection import Resolver
 from tests.support.polling import eventually
 
 FAST, SLOW = ("fast", "127.0.0.1", 1), ("slow", "127.0.0.2", 1)

@@ -15,7 +15,7 @@ from odradek.log.partition.local import read_checks
 from odradek.log.partition.local.read_checks import MUST_WAIT
 from odradek.log.partition.offset_lookup import MAX_TIMESTAMP, fetch_offset_by_timestamp
 from odradek.log.records.old_formats import iter_entries
-from odradek.platform import seccomp
+from odradek.platform import page_cache
 from odradek.platform.page_cache import is_cached
 from tests import sized
 from tests.support.platforms import linux_only
@@ -203,9 +203,9 @@ def test_no_drawn_reads_get_a_batch_that_was_damaged_before_its_check(backlog, s
 )
 @linux_only("seccomp")
 def test_a_call_is_tried_in_a_child_only_under_a_filter(monkeypatch, status, trials):
-    monkeypatch.setattr(seccomp.Path, "read_bytes", lambda _: status)
-    monkeypatch.setattr(seccomp.subprocess, "run", run := mock.Mock(wraps=seccomp.subprocess.run))
-    assert (seccomp.is_survived("getpid"), run.call_count) == (True, trials)
+    monkeypatch.setattr(page_cache.Path, "read_bytes", lambda _: status)
+    monkeypatch.setattr(page_cache.subprocess, "run", run := mock.Mock(wraps=page_cache.subprocess.run))
+    assert (page_cache.is_survived("getpid"), run.call_count) == (True, trials)
 
 
 @linux_only("posix_fadvise")

@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 from odradek.log.errors import InvalidRecordError
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import BatchBuilder, Record, iter_records
-from odradek.log.records.scan import python_walk, record_walk
+from odradek.log.records.scan import python_walk, summary
 from odradek.log.records.scan.columns import count_up, extremes
 from odradek.log.records.scan.python_walk import _walk
-from odradek.log.records.scan.record_walk import WalkResult, walk_records
+from odradek.log.records.scan.summary import WalkResult, walk_records
 from odradek.log.records.scan.uneven_walk import walk_uneven
 from odradek.log.records.varint import decode_varint, encode_varlong
 from tests import sized
@@ -23,7 +23,7 @@ from tests import sized
 @pytest.fixture(autouse=True)
 def _in_python(monkeypatch: pytest.MonkeyPatch) -> None:
     """These tests cover the Python walk; test_native_walk.py compares the C module with it."""
-    monkeypatch.setattr(record_walk, "summarize", python_walk.summarize)
+    monkeypatch.setattr(summary, "summarize", python_walk.summarize)
 
 
 def _batch(records: list[tuple[Any, ...]]) -> RecordBatch:
