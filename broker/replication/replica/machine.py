@@ -190,7 +190,7 @@ def transition(state: ReplicaState, event: Event) -> ReplicaState:
 
 
 _UNSEEN = events.DrainBegun, events.Chosen, events.DrainEnded
-"""No fetch can observe these, so they do not make its reader look at the partition again."""
+"""A fetch observes these only if they hand the partition over. Otherwise its reader need not look again."""
 
 _CHANGING = threading.Lock()
 """For all replicas: a transition waits for nothing."""
@@ -218,9 +218,10 @@ class Replica:
     def take(self, event: Event) -> ReplicaState:
         """Returns the new state."""
         with _CHANGING:
-            before = self.state
+            before, took_writes = self.state, self.takes_writes
             self._set(state := shared(transition(before, event)))
-        if state != before and type(event) not in _UNSEEN:
+            is_seen = type(event) not in _UNSEEN or self.takes_writes != took_writes
+        if state != before and is_seen:
             self._changes.announce()
         kind = type(event).__name__
         if type(event) not in TABLE[before.role]:

@@ -3,6 +3,7 @@
 from functools import reduce
 from itertools import product
 from typing import get_args
+from unittest.mock import Mock
 
 import pytest
 
@@ -23,6 +24,7 @@ from odradek.broker.replication.replica.state import (
     may_serve,
     must_describe_log,
 )
+from odradek.log.partition.local.changes import Changes
 from odradek.network.protocol.replica_tags import Doubt, Guidance, History
 
 EPOCH, BOTH = 5, (False, True)
@@ -163,6 +165,18 @@ def test_the_leader_and_its_epoch_change_with_the_role_and_not_with_the_request(
             role,
             is_outdated,
         )
+
+
+@pytest.mark.parametrize("is_final", [False, True])
+def test_the_end_of_a_drain_is_announced_only_if_fetches_are_refused_from_then_on(is_final):
+    changes, watcher = Changes(), Mock()
+    replica = Replica("t-0", changes)
+    for event in (e.Told(1, GUARDED, True, True), e.Leads(1, 1, 9)):
+        replica.take(event)
+    changes.watch(watcher, reads_to_end=True)
+    replica.take(e.DrainBegun(1))
+    replica.take(e.DrainEnded(is_final=is_final))
+    assert (replica.takes_writes, watcher.mark.called) == (not is_final, is_final)
 
 
 def test_changes_of_role_and_doubt_are_logged_and_so_is_a_dropped_event(caplog):
