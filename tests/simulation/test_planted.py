@@ -1,17 +1,49 @@
-"""Only a violation of a mutant's own invariant counts as catching it."""
+"""Every mutant still fits the product, and only a violation of its own invariant counts as catching it."""
 
 from __future__ import annotations
 
 import contextlib
+from importlib import import_module
+from inspect import isfunction, signature
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.planted import Mutant, MutantSurvived
+from tests.simulation.planted import Mutant, MutantSurvived, Patch
 
+MODULES = sorted(
+    f"{file.parent.name}.{file.stem}"
+    for file in Path(__file__).parent.glob("*/*muta*.py")
+    if not file.name.startswith("test_")
+)
 PRODUCT = SimpleNamespace(flush=lambda offset: offset)
 MUTANT = Mutant(lambda patch: patch.setattr(PRODUCT, "flush", lambda: None), Invariant.DURABILITY)
+
+
+class SignaturePatch(Patch):
+    """Refuses a replacement that does not take the arguments which the original requires."""
+
+    def setattr(self, target, name, value, raising=True):
+        original = getattr(target, name, None)
+        if isfunction(original) and isfunction(value):
+            required = [each for each in signature(original).parameters.values() if each.default is each.empty]
+            positional = [each for each in required if each.kind <= each.POSITIONAL_OR_KEYWORD]
+            named = {each.name: each for each in required if each.kind is each.KEYWORD_ONLY}
+            signature(value).bind_partial(*positional, **named)
+        super().setattr(target, name, value, raising)
+
+
+@pytest.mark.parametrize("module", MODULES)
+def test_every_mutant_fits_the_product(module):
+    """Most mutants run only in the long tier, or by hand. This finds a renamed target at once."""
+    mutations = import_module(f"{__package__}.{module}").MUTATIONS
+    assert mutations
+    for name, entry in mutations.items():
+        with SignaturePatch.context() as patch:
+            (entry if isinstance(entry, Mutant) else entry[0]).plant(patch)
+            assert patch._setattr or patch._setitem, f"{name} changes nothing"
 
 
 def test_another_invariant_does_not_count():

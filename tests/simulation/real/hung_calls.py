@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from odradek.log.directory import watch
+from odradek.log.files import handles, read_errors
 from odradek.log.segments.checked import CheckedRanges
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.create_topics import (
@@ -55,7 +56,7 @@ class Calls(dict):
     def __setitem__(self, key, call):
         super().__setitem__(key, call)
         frame = sys._getframe(2)
-        while Path(frame.f_code.co_filename).name in ("_disk.py", "handles.py", "_read_errors.py"):
+        while frame.f_code.co_filename in (disk.__file__, handles.__file__, read_errors.__file__):
             frame = frame.f_back
         if self.hangs(f"{path_of_file(call[1])}/", f"{frame.f_code.co_qualname}:{frame.f_lineno}"):
             self.over.wait()

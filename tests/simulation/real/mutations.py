@@ -36,7 +36,6 @@ from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.entry import ProducerAppendInfo, ProducerStateEntry
 from odradek.log.producers.state import ProducerStateManager
-from odradek.log.recovery import after_crash
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.index_file import IndexFile
 from odradek.log.segments.segment import LogSegment
@@ -101,10 +100,6 @@ def earlier_batches_are_not_looked_for(patch: Patch) -> None:
 def recovery_forgets_the_producers(patch: Patch) -> None:
     patch.setattr(producer_replay, "load_producers", lambda producers, batches: None)
     patch.setattr(ProducerStateManager, "_load", lambda self, log_start_offset, now_ms: None)
-    for name in dir(after_crash):
-        found = getattr(after_crash, name)
-        if isinstance(found, type) and "_producer" in vars(found):
-            patch.setattr(found, "_producer", lambda self, batch, producers: None)
 
 
 @mutation(Invariant.DURABILITY, ONE_BROKER)

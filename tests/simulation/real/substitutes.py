@@ -21,8 +21,14 @@ from queue import SimpleQueue
 from typing import Any
 
 from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.coordinators.groups import group
 from odradek.broker.coordinators.transactions.state import TransactionMetadata
 from odradek.broker.server import broker_server
+from odradek.log.files import spare_descriptors
+from odradek.log.management import log_table
+from odradek.log.partition import state
+from odradek.log.partition.local import local_log
+from odradek.log.segments import file_records, index_file, segment, txn_index
 from odradek.network.client import connection
 from odradek.timer import traced_lock
 from odradek.timer.traced_lock import TracedLock
@@ -32,11 +38,10 @@ from tests.simulation.real.network import Net, socket_module
 from tests.simulation.real.runtime import Runtime, activate
 from tests.simulation.real.server import install_event_loop
 
-PRODUCT = tuple(f"odradek.{name}." for name in ("timer", "network", "log", "controller", "client", "schemas", "broker"))
-_REAL_LOCKS = (
-    *(f"log.files.{name}" for name in ("file_records", "index_file", "segment", "spare_descriptors", "txn_index")),
-    *("log.partition.base", "log.partition.local_log", "log.management.log_table", "broker.groups.base"),
+PRODUCT = tuple(
+    f"odradek.{name}." for name in ("platform", "timer", "network", "log", "controller", "client", "schemas", "broker")
 )
+_REAL_LOCKS = (file_records, index_file, segment, spare_descriptors, txn_index, state, local_log, log_table, group)
 """No thread waits under the traced locks of these modules, unless a disk hangs; see `simulate_all_locks`."""
 Patch = Callable[[Any, str, Any], None]
 
@@ -58,7 +63,7 @@ def installed(owner: Runtime, net: Net, disk: Disk) -> Iterator[Patch]:
                 patch(module, "threading", threads.THREADING)
             if getattr(module, "SimpleQueue", None) is SimpleQueue:
                 patch(module, "SimpleQueue", threads.SimpleQueue)
-            if getattr(module, "TracedLock", None) is TracedLock and not module.__name__.endswith(_REAL_LOCKS):
+            if getattr(module, "TracedLock", None) is TracedLock and module not in _REAL_LOCKS:
                 patch(module, "TracedLock", threads.TracedLock)
         patch(traced_lock, "WAITS", {})
         patch(sys.modules["odradek.timer.executor"], "queue", threads.QUEUE)

@@ -238,8 +238,8 @@ def _first(obstacles: Iterator[str | None]) -> str | None:
 def import_tiering() -> None:
     """Brokers import it only when they start, which is too late for its threads to be replaced."""
     for package in ("odradek.log.remote", "odradek.broker.tiering", "odradek.broker.assembly"):
-        for module in pkgutil.iter_modules(import_module(package).__path__):
-            import_module(f"{package}.{module.name}")
+        for module in pkgutil.walk_packages(import_module(package).__path__, f"{package}."):
+            import_module(module.name)
 
 
 def run(seed: int, scenario: Callable[[int, Path], Any] = Run) -> Outcome:
