@@ -1,4 +1,4 @@
-"""Which address a host name stands for. IPv4 comes first, as on the JVM, whatever order the resolver uses."""
+"""The addresses of a host name, and listening on them. IPv4 comes first, as on the JVM, in any resolver's order."""
 
 from __future__ import annotations
 
@@ -11,6 +11,10 @@ from typing import Any
 from odradek.platform.sockets import REUSE_ADDRESS
 
 AddressInfo = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
+
+
+class ForbiddenPortError(PermissionError):
+    """The process may not bind a listener's port, usually because that is a privileged one."""
 
 
 def ipv4_first(found: Iterable[AddressInfo]) -> list[AddressInfo]:

@@ -11,19 +11,26 @@ import functools
 import logging
 import sys
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from pyspark.sql.types import StructType
 
-from odradek.spark_jobs.connector.reading.refused import RefusedStream
 from odradek.spark_jobs.connector.reading.tasks import check_columns, spark_schema
 from odradek.spark_jobs.options.checks import OptionError, check_definition, check_names, check_read, ignored_options
 from odradek.spark_jobs.options.read import ReadOptions, columns_of
-from odradek.spark_jobs.spark_versions import DataSource, DataSourceReader, register_source, require_pushdown
+from odradek.spark_jobs.spark_versions import (
+    DataSource,
+    DataSourceReader,
+    DataSourceStreamReader,
+    SupportsTriggerAvailableNow,
+    register_source,
+    require_pushdown,
+)
 from odradek.spark_jobs.workers.garbage import freeze_imports
 
 if TYPE_CHECKING:
     from pyspark.sql import SparkSession
+
 
 logger = logging.getLogger("spark_jobs.source")
 
@@ -71,7 +78,7 @@ class OdradekDataSource(DataSource):
         except Exception as error:
             if not _is_stream_runner():
                 raise
-            return RefusedStream(error)
+            return _RefusedStream(error)
 
     def writer(self, schema: StructType, overwrite: bool) -> Any:
         from odradek.spark_jobs.connector.writing.sink import OdradekWriter
@@ -86,6 +93,21 @@ class OdradekDataSource(DataSource):
         _warn_of_ignored(self.options, "W")
         _warn_of_spelling(schema)
         return OdradekStreamWriter(dict(self.options), schema)
+
+
+class _RefusedStream(DataSourceStreamReader, SupportsTriggerAvailableNow):
+    """The reader of a stream whose options are wrong. It raises the error at Spark's first question.
+
+    If `streamReader` raised it, PySpark would stop a reader that it does not have, and end with an UnboundLocalError.
+    """
+
+    def __init__(self, error: Exception) -> None:
+        self._error = error
+
+    def _refuse(self, *arguments: Any, **named: Any) -> NoReturn:
+        raise self._error
+
+    initialOffset = latestOffset = getDefaultReadLimit = prepareForTriggerAvailableNow = partitions = read = _refuse
 
 
 def _is_stream_runner() -> bool:

@@ -55,7 +55,7 @@ from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from odradek.spark_jobs.schemas import from_schema_registry
 from odradek.spark_jobs.schemas.decoding import make_decoder, spark_type
 from odradek.spark_jobs.tables.columns.decoding import RegistryValues
-from odradek.spark_jobs.tables.jars.download import local_jar
+from odradek.spark_jobs.tables.jars.cache import local_jars
 from odradek.spark_jobs.tables.jars.selection import DELTA, DELTA_SETTINGS, format_jars
 from tests.reference.kafka import cache_folder
 from tests.spark import connector
@@ -278,7 +278,7 @@ def _module_jar(name: str) -> Path:
 def _started(scratch: Path) -> Iterator[tuple[Any, Cluster]]:
     """A session with Delta Lake and Spark's decoding functions, and a broker."""
     os.environ.setdefault("ODRADEK_JAR_DIR", str(cache_folder() / "spark-jars"))
-    jars = [_module_jar("avro"), _module_jar("protobuf"), *map(local_jar, format_jars(DELTA, connector.version()))]
+    jars = [_module_jar("avro"), _module_jar("protobuf"), *local_jars(format_jars(DELTA, connector.version()))]
     settings = {
         **DELTA_SETTINGS,
         "spark.driver.extraClassPath": os.pathsep.join(map(str, jars)),

@@ -30,7 +30,7 @@ from odradek.broker.security.authorization import NOT_ASKED, Operation, Resource
 from odradek.controller.topic_names import topic_name_fault
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.codec.encoded import Encoded
+from odradek.network.protocol.codec.encoding import Encoded
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import (
     MetadataRequest,

@@ -17,8 +17,7 @@ from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.api_versions import ApiVersionsResponse
 from odradek.network.sasl import oauthbearer
 from odradek.network.sasl.scram import FindToken
-from odradek.network.tls.client import CurrentContext
-from odradek.network.tls.https import https_context
+from odradek.network.tls.client import CurrentContext, https_context
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext

@@ -16,7 +16,7 @@ from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.keys.unavailable import UnavailableError
 from odradek.log.directory.identity import BrokenLinkError, LogDirLayoutError
 from odradek.log.errors import InconsistentMetadataError, LogError, StorageError
-from odradek.network.bind_errors import ForbiddenPortError
+from odradek.network.addresses import ForbiddenPortError
 
 WRONG_CONFIGURATION = 2
 _VARIABLE = "ODRADEK_EXIT_CODES"

@@ -23,7 +23,7 @@ from odradek.controller.zk.znodes.brokers import BrokerIdInUseError
 from odradek.log.directory.files import LogDirLockedError
 from odradek.log.directory.identity import LogDirLayoutError
 from odradek.log.errors import InconsistentMetadataError, LogError, StorageError
-from odradek.network.bind_errors import ForbiddenPortError
+from odradek.network.addresses import ForbiddenPortError
 from odradek.platform import ALTERNATIVE, IS_WINDOWS
 from odradek.platform.files import os
 

@@ -7,8 +7,9 @@ import selectors
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.client.connection import (
@@ -18,7 +19,6 @@ from odradek.network.client.connection import (
     RequestTimedOut,
     SocketWrapper,
 )
-from odradek.network.client.history import Doubling, History
 from odradek.network.client.long_waits import LongWaits
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
@@ -29,9 +29,14 @@ if TYPE_CHECKING:
     from odradek.network.protocol.message import Request
     from odradek.timer.clock import Clock
 
+
 CONNECTIONS_PER_BROKER = 16
 IDLE_PER_BROKER = 4
 KNOWN_ADDRESSES = 1024
+
+_RECENT_MS = 1_000
+"""A broker that has responded within this time is assumed to be there still. No cluster drops a broker so soon."""
+_MAX_DOUBLINGS = 31
 
 _FIRST_ASKED = 3
 _ANSWERED_ALWAYS = 0
@@ -52,6 +57,51 @@ Versions = dict[int, VersionRange]
 
 class UnsupportedVersion(Exception):
     """Broker and client have no version of an API in common."""
+
+
+class _Doubling(NamedTuple):
+    """A duration that doubles with each failure. It stays constant if the limit is below the first value."""
+
+    first_ms: int
+    limit_ms: int
+
+    def after(self, failures: int) -> int:
+        return max(self.first_ms, min(self.first_ms << min(failures, _MAX_DOUBLINGS), self.limit_ms))
+
+
+@dataclass(slots=True)
+class _History:
+    """What the pool remembers of one address, for its next connection. The pool's lock protects it."""
+
+    failures: int = 0
+    """The number of connections that could not be set up since the last response."""
+    rotation: int = 0
+    """Each failure moves on to another of the host's IP addresses."""
+    broker_id: int = -1
+    """It is negative while the address is known only for bootstrapping."""
+    _responded_ms: int | None = None
+    _failed_ms: int = 0
+    _error: ConnectionFailed | None = None
+
+    def responded(self, now_ms: int) -> None:
+        self.failures, self._responded_ms, self._error = 0, now_ms, None
+
+    def lost_connection(self) -> None:
+        self._responded_ms = None
+        self.rotation += 1
+
+    def failed_to_connect(self, now_ms: int, error: ConnectionFailed) -> None:
+        self.lost_connection()
+        self.failures += 1
+        self._failed_ms, self._error = now_ms, error
+
+    def has_just_responded(self, now_ms: int) -> bool:
+        return self._responded_ms is not None and now_ms - self._responded_ms < _RECENT_MS
+
+    def check_backoff(self, now_ms: int, backoff: _Doubling) -> None:
+        """Raise the last error again if it is too early to reconnect. The caller can serve other brokers meanwhile."""
+        if self._error is not None and now_ms < self._failed_ms + backoff.after(self.failures - 1):
+            raise ConnectionFailed(str(self._error)) from self._error
 
 
 class ConnectionPool:
@@ -90,12 +140,12 @@ class ConnectionPool:
             receive_buffer_bytes=receive_buffer_bytes,
         )
         self._clock = clock
-        self._connect_timeout = Doubling(connect_timeout_ms, connect_timeout_max_ms)
-        self._reconnect_backoff = Doubling(reconnect_backoff_ms, reconnect_backoff_max_ms)
+        self._connect_timeout = _Doubling(connect_timeout_ms, connect_timeout_max_ms)
+        self._reconnect_backoff = _Doubling(reconnect_backoff_ms, reconnect_backoff_max_ms)
         self._max_idle_ms = max_idle_ms
         self._condition = threading.Condition()
         self._idle: dict[tuple[str, int], list[tuple[Connection, int]]] = {}  # with the time of the last use
-        self._histories: OrderedDict[tuple[str, int], History] = OrderedDict()
+        self._histories: OrderedDict[tuple[str, int], _History] = OrderedDict()
         self._open: dict[tuple[str, int], int] = {}
         self._busy: set[Connection] = set()
         self._versions: OrderedDict[tuple[str, int], Versions] = OrderedDict()
@@ -187,9 +237,9 @@ class ConnectionPool:
     def _left(self, deadline_ms: int) -> int:
         return max(1, deadline_ms - self._clock.monotonic_ms())
 
-    def _history(self, broker: BrokerAddress) -> History:
+    def _history(self, broker: BrokerAddress) -> _History:
         """The caller holds the lock."""
-        history = self._histories.setdefault((broker.host, broker.port), History())
+        history = self._histories.setdefault((broker.host, broker.port), _History())
         if len(self._histories) > KNOWN_ADDRESSES:
             self._histories.popitem(last=False)
         return history

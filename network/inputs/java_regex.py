@@ -2,15 +2,75 @@
 
 What has no translation is refused by name, never approximated: the flags `d`, `u` and `U`, `\\G`, `\\N`, `\\R`, `\\X`,
 most scripts and blocks, and look-behind of variable length.
+
+While a character class is translated, a set of characters is an integer with one bit for each code point.
 """
 
 from __future__ import annotations
 
 import functools
 import re
+import sys
+import unicodedata
+from collections.abc import Callable
 
-from odradek.network.inputs import characters
-from odradek.network.inputs.characters import ALL, ESCAPED, LINE_ENDS
+
+def _span(first: str, last: str) -> int:
+    """The characters from `first` to `last`, inclusive."""
+    return (2 << ord(last)) - (1 << ord(first))
+
+
+def _set_of(characters: str) -> int:
+    return sum(1 << ord(each) for each in set(characters))
+
+
+_ALL = _span("\0", chr(sys.maxunicode))
+_LINE_ENDS = _set_of("\n\r\x85\u2028\u2029")
+_LOWER, _UPPER, _DIGIT = _span("a", "z"), _span("A", "Z"), _span("0", "9")
+_ALNUM = _LOWER | _UPPER | _DIGIT
+_SPACE = _set_of(" \t\n\x0b\f\r")
+
+_ESCAPED = {
+    "d": _DIGIT,
+    "w": _ALNUM | _set_of("_"),
+    "s": _SPACE,
+    "h": _set_of(" \t\xa0\u1680\u180e\u202f\u205f\u3000") | _span("\u2000", "\u200a"),
+    "v": _LINE_ENDS | _set_of("\x0b\f"),
+}
+"""By the letter after the backslash; in upper case it means the complement."""
+
+_ASCII_PROPERTIES = {
+    "Lower": _LOWER,
+    "Upper": _UPPER,
+    "ASCII": _span("\0", "\x7f"),
+    "InBasicLatin": _span("\0", "\x7f"),
+    "Alpha": _LOWER | _UPPER,
+    "Digit": _DIGIT,
+    "Alnum": _ALNUM,
+    "Punct": _span("!", "~") & ~_ALNUM,
+    "Graph": _span("!", "~"),
+    "Print": _span(" ", "~"),
+    "Blank": _set_of(" \t"),
+    "Cntrl": _span("\0", "\x1f") | _set_of("\x7f"),
+    "XDigit": _DIGIT | _span("a", "f") | _span("A", "F"),
+    "Space": _SPACE,
+}
+_UNICODE_PROPERTIES: dict[str, Callable[[str], bool]] = {
+    **dict.fromkeys(("javaLowerCase", "IsLowercase"), str.islower),
+    **dict.fromkeys(("javaUpperCase", "IsUppercase"), str.isupper),
+    **dict.fromkeys(("javaLetter", "IsLetter"), str.isalpha),
+    **dict.fromkeys(("javaDigit", "IsDigit"), str.isdecimal),
+    "javaLetterOrDigit": lambda each: each.isalpha() or each.isdecimal(),
+    "javaWhitespace": lambda each: each.isspace() and each not in "\x85\xa0\u2007\u202f",
+    # Python has no data for these: they miss combining marks and a few letter-like symbols.
+    **dict.fromkeys(("javaAlphabetic", "IsAlphabetic"), str.isalpha),
+    "IsLatin": lambda each: each.isalpha() and "LATIN" in unicodedata.name(each, ""),
+}
+_CATEGORY = re.compile(
+    r"(?:Is|gc=|general_category=)?(L[ultmo]?|M[nce]?|N[dlo]?|P[cdseifo]?|S[mcko]?|Z[slp]?|C[cfson]?)"
+)
+_CASED = (("Lu", "Ll", "Lt"), ("javaLowerCase", "javaUpperCase", "IsLowercase", "IsUppercase"))
+
 
 _END = r"[\n\r\x85\u2028\u2029]"
 _NOT_IN_CRLF = r"(?!(?<=\r)\n)"
@@ -81,18 +141,18 @@ class _Translation:
                     self._flags = self._outer_flags.pop()
                 return char
             case "[":
-                return characters.expression(self._class())
+                return _set_expression(self._class())
             case "\\":
                 return self._escape()
             case ".":
-                return characters.expression(ALL if "s" in self._flags else ALL ^ LINE_ENDS)
+                return _set_expression(_ALL if "s" in self._flags else _ALL ^ _LINE_ENDS)
             case "^" | "$":
                 return _ANCHORS[char, "m" in self._flags]
             case "{":
                 return "{" + self._expect(r"[0-9]+(,[0-9]*)?\}", "{ needs a repetition count")[0]
             case "*" | "+" | "?" | "|":
                 return char
-        return characters.expression(self._any_case(characters.of(char)))
+        return _set_expression(self._any_case(_set_of(char)))
 
     def _group(self) -> str:
         """After `(`."""
@@ -127,33 +187,33 @@ class _Translation:
             self._at += len(number) - 1
             reference = f"\\{number}"
         else:
-            return characters.expression(self._any_case(self._escaped_characters()))
+            return _set_expression(self._any_case(self._escaped_characters()))
         return f"(?ai:{reference})" if "i" in self._flags else f"(?:{reference})"
 
     def _escaped_characters(self) -> int:
         """After a backslash."""
         char = self._take()
         if char in "dDwWsShHvV":
-            return ESCAPED[char] if char.islower() else ALL ^ ESCAPED[char.lower()]
+            return _ESCAPED[char] if char.islower() else _ALL ^ _ESCAPED[char.lower()]
         if char in "pP":
             name = self._expect(r"\{[^}]*\}|[^{]", "'}' is missing")[0].strip("{}")
-            members = characters.named(name, "i" in self._flags)
+            members = _named_set(name, "i" in self._flags)
             if members is None:
                 raise PatternError(f"the class \\p{{{name}}} can't be translated")
-            return members if char == "p" else ALL ^ members
+            return members if char == "p" else _ALL ^ members
         if char == "c":
             return 1 << (ord(self._take()) ^ 64)
         if char in _NUMBERS:
             return 1 << _code_point(char, self._expect(_NUMBERS[char], f"\\{char} needs a number")[0])
         if char.isascii() and char.isalnum() and char not in _CONTROLS:
             raise PatternError(f"\\{char} can't be translated")
-        return characters.of(_CONTROLS.get(char, char))
+        return _set_of(_CONTROLS.get(char, char))
 
     def _class(self) -> int:
         """After `[`: a union, or the intersection of several."""
         negated = self._accept(r"\^")
         start = self._skip_comments()
-        members, union = ALL, 0
+        members, union = _ALL, 0
         while self._skip_comments() == start or not self._accept(r"\]"):
             if self._accept("&&"):
                 if self._at == start + 2 or self._accept(r"[\]&]"):
@@ -161,7 +221,7 @@ class _Translation:
                 members, union = members & union, 0
             else:
                 union |= self._class() if self._accept(r"\[") else self._any_case(self._range())
-        return ALL ^ (members & union) if negated else members & union
+        return _ALL ^ (members & union) if negated else members & union
 
     def _range(self) -> int:
         first = self._member()
@@ -174,10 +234,10 @@ class _Translation:
 
     def _member(self) -> int:
         char = self._take()
-        return self._escaped_characters() if char == "\\" else characters.of(char)
+        return self._escaped_characters() if char == "\\" else _set_of(char)
 
     def _any_case(self, members: int) -> int:
-        return characters.in_any_case(members) if "i" in self._flags else members
+        return _in_any_case(members) if "i" in self._flags else members
 
     def _skip_comments(self) -> int:
         if "x" in self._flags:
@@ -208,7 +268,7 @@ def _code_point(kind: str, digits: str) -> int:
     if "u" in digits:
         return ord(bytes.fromhex(digits.replace("\\u", "")).decode("utf-16-be"))
     point = int(digits.strip("{}"), 8 if kind == "0" else 16)
-    if point >= ALL.bit_length():
+    if point >= _ALL.bit_length():
         raise PatternError(f"\\x{digits} is not a character")
     return point
 
@@ -247,3 +307,35 @@ def _expanded(match: re.Match[str], replacement: str) -> str:
             raise PatternError(f"{part[0]} in the replacement does not refer to a group of the pattern") from None
 
     return re.sub(r"(?s)\\(?P<literal>.)|\$(?P<digits>[0-9]+)|\$\{(?P<name>\w+)\}|[\\$]", value, replacement)
+
+
+@functools.cache
+def _named_set(name: str, ignore_case: bool) -> int | None:
+    """The characters of `\\p{name}`; None if the name is not supported."""
+    if name in _ASCII_PROPERTIES:
+        return _in_any_case(_ASCII_PROPERTIES[name]) if ignore_case else _ASCII_PROPERTIES[name]
+    if category := _CATEGORY.fullmatch(name):
+        prefixes = _CASED[0] if ignore_case and category[1] in _CASED[0] else category[1]
+        return _where(lambda each: unicodedata.category(each).startswith(prefixes))
+    if ignore_case and name in _CASED[1]:
+        return _where(lambda each: each.islower() or each.istitle())
+    return _where(_UNICODE_PROPERTIES[name]) if name in _UNICODE_PROPERTIES else None
+
+
+def _in_any_case(members: int) -> int:
+    """With the other case of its ASCII letters, as `(?i)` means it."""
+    return members | (members & _UPPER) << 32 | (members & _LOWER) >> 32
+
+
+def _set_expression(members: int) -> str:
+    """A Python expression that matches one of the characters."""
+    if members in (0, _ALL):
+        return "(?s:.)" if members else r"[^\s\S]"
+    negated = members >> sys.maxunicode
+    bits = f"{_ALL ^ members if negated else members:b}"[::-1]
+    ranges = "".join(f"\\U{run.start():08x}-\\U{run.end() - 1:08x}" for run in re.finditer("1+", bits))
+    return f"[{'^' * negated}{ranges}]"
+
+
+def _where(holds: Callable[[str], bool]) -> int:
+    return int("".join(["01"[holds(chr(point))] for point in range(sys.maxunicode, -1, -1)]), 2)

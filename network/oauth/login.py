@@ -29,7 +29,7 @@ from odradek.network.oauth.kept_token import Fetch, KeptToken, read_rules
 from odradek.network.oauth.keys import HANDLER, HEADER_URLENCODE, SUBJECT_CLAIM, URL, is_readable, shown
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.oauthbearer import check_extensions
-from odradek.network.tls.https import https_context
+from odradek.network.tls.client import https_context
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock

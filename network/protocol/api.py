@@ -1,4 +1,4 @@
-"""The table of APIs: key, name, versions, and which headers go with them.
+"""The table of APIs: key, name, versions, the headers that go with them, and the error codes of their responses.
 
 The versions are those that `messages` can encode; what a broker advertises is decided by its handlers. Message classes
 are imported when they are first asked for.
@@ -6,15 +6,19 @@ are imported when they are first asked for.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from importlib import import_module
-from typing import Final
+from itertools import chain
+from operator import attrgetter
+from typing import Any, Final
 
-from odradek.network.protocol.error_codes import ErrorCodes, error_codes_of
 from odradek.network.protocol.fields import NEVER
-from odradek.network.protocol.message import Request, Response
+from odradek.network.protocol.message import Request, Response, Struct
 from odradek.network.protocol.numbered import Numbered
+
+ErrorCodes = Callable[[Any], tuple[int, ...]]
 
 
 class ApiKey(Numbered):
@@ -124,7 +128,7 @@ class ApiSpec:
     @cached_property
     def error_codes(self) -> ErrorCodes:
         """Lists the error codes in a response."""
-        return error_codes_of(self.name, self.response)
+        return _error_codes_of(self.name, self.response)
 
     @property
     def _module(self) -> object:
@@ -147,3 +151,74 @@ class ApiSpec:
 
 API: Final[dict[int, ApiSpec]] = {int(key): ApiSpec(key, *key.row) for key in ApiKey}
 """By API key."""
+
+_ERROR_FIELDS: Final = ("error_code", "partition_error_code")
+_Path = tuple[str, ...]
+"""The lists on the way to the field, and the field."""
+
+# Fields that are not counted, because they repeat another or belong to something that is counted as a whole.
+_LEFT_OUT: Final[dict[str, set[_Path]]] = {
+    "DeleteAcls": {("filter_results", "matching_acls", "error_code")},
+    "DescribeUserScramCredentials": {("error_code",)},
+    "Metadata": {("error_code",)},
+}
+# The field at the top counts only where this list is empty.
+_INSTEAD_OF_TOP: Final = {
+    "FindCoordinator": "coordinators",
+    "OffsetFetch": "groups",
+    "AddPartitionsToTxn": "results_by_topic_v3_and_below",
+}
+# An error at the top counts for every partition, whatever stands there.
+_TOP_FOR_ALL: Final = frozenset({"LeaderAndIsr", "StopReplica"})
+
+
+def _error_codes_of(api: str, response: type[Response]) -> ErrorCodes:
+    """A function that lists the error codes of a response as Apache Kafka counts them in its metrics, NONE too.
+
+    It takes every field `error_code` in the schema, except for a few APIs that have rules of their own. Every response
+    passes through it, so it is compiled to a single expression whose loops are the interpreter's own.
+    """
+    env: dict[str, Any] = {"each": chain.from_iterable}
+    parts = []
+    for path in _paths(response):
+        if path in _LEFT_OUT.get(api, set()):
+            continue
+        *lists, field = path
+        if lists:
+            parts.append(f"*{_mapped(field, _joined(lists, env), env)}")
+        elif api in _INSTEAD_OF_TOP:
+            parts.append(f"*(() if message.{_INSTEAD_OF_TOP[api]} else (message.{field},))")
+        else:
+            parts.append(f"message.{field}")
+    codes = "()" if not parts else f"({', '.join(parts)},)" if len(parts) > 1 else _alone(parts[0])
+    if api in _TOP_FOR_ALL:
+        codes = f"(message.error_code,) * len({codes}) if message.error_code else {codes}"
+    exec(compile(f"def error_codes(message):\n    return {codes}\n", f"<{response.__name__} error codes>", "exec"), env)
+    found: ErrorCodes = env["error_codes"]
+    return found
+
+
+def _alone(part: str) -> str:
+    return f"tuple({part[1:]})" if part.startswith("*") else f"({part},)"
+
+
+def _joined(lists: Sequence[str], env: dict[str, Any]) -> str:
+    """An expression for all elements of the innermost of lists within lists."""
+    elements = f"message.{lists[0]}"
+    for name in lists[1:]:
+        elements = f"each({_mapped(name, elements, env)})"
+    return elements
+
+
+def _mapped(field: str, elements: str, env: dict[str, Any]) -> str:
+    env[f"{field}_of"] = attrgetter(field)
+    return f"map({field}_of, {elements})"
+
+
+def _paths(struct: Any, before: _Path = ()) -> Iterator[_Path]:
+    for field in struct.FIELDS:
+        if field.name in _ERROR_FIELDS:
+            yield (*before, field.name)
+        inner: type[Struct] | None = field.element.struct if field.element is not None else None
+        if inner is not None:
+            yield from _paths(inner, (*before, field.name))

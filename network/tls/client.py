@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import socket
 import ssl
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from odradek.network.socket_wrappers import AuthenticationFailed, SocketWrapper
@@ -74,3 +74,14 @@ def tls_wrapper(context: Callable[[], ssl.SSLContext]) -> SocketWrapper:
             raise
 
     return wrap
+
+
+def https_context(options: Mapping[str, str], server: str) -> CurrentContext:
+    """The context for HTTPS requests to an identity provider, from the `ssl.*` options of a login module.
+
+    `server` names the peer in the log. Raises ValueError if a store cannot be read.
+    The host name is always verified: Java's HTTPS client ignores `ssl.endpoint.identification.algorithm`.
+    """
+    context = CurrentContext({**options, "ssl.endpoint.identification.algorithm": "https"}.get, server)
+    context()
+    return context

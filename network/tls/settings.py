@@ -15,7 +15,6 @@ from typing import Any, Final
 
 from odradek.network.sasl.java_options import java_property
 from odradek.network.tls.certificates import alternative_names, distinguished_name, subject
-from odradek.network.tls.ciphers import CIPHERS_1_3, openssl_name
 from odradek.network.tls.stores import (
     TYPES,
     KeyStore,
@@ -34,6 +33,23 @@ _VERSIONS: Final = {
     "TLSv1.2": ssl.TLSVersion.TLSv1_2,
     "TLSv1.3": ssl.TLSVersion.TLSv1_3,
 }
+_CIPHERS_1_3: Final = ("TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256", "TLS_AES_128_GCM_SHA256")
+
+_KEY_EXCHANGES: Final = {
+    "RSA": "",
+    "ECDHE_RSA": "ECDHE-RSA-",
+    "ECDHE_ECDSA": "ECDHE-ECDSA-",
+    "DHE_RSA": "DHE-RSA-",
+    "DHE_DSS": "DHE-DSS-",
+}
+_CIPHERS: Final = {
+    "AES_128_GCM": "AES128-GCM",
+    "AES_256_GCM": "AES256-GCM",
+    "AES_128_CBC": "AES128",
+    "AES_256_CBC": "AES256",
+    "CHACHA20_POLY1305": "CHACHA20-POLY1305",
+}
+
 _CLIENT_AUTH: Final = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
 _JAVA_TRUST_STORE: Final = "javax.net.ssl.trustStore"
 
@@ -234,8 +250,8 @@ def _set_ciphers(context: ssl.SSLContext, names: list[str]) -> None:
     offers, or the version is not."""
     if not names:
         return
-    newest = [name for name in names if name in CIPHERS_1_3]
-    older = [name for name in names if name not in CIPHERS_1_3]
+    newest = [name for name in names if name in _CIPHERS_1_3]
+    older = [name for name in names if name not in _CIPHERS_1_3]
     serves_1_3 = context.maximum_version in (ssl.TLSVersion.TLSv1_3, ssl.TLSVersion.MAXIMUM_SUPPORTED)
     if newest and serves_1_3:
         _set_newest(context, newest)
@@ -254,8 +270,19 @@ def _set_ciphers(context: ssl.SSLContext, names: list[str]) -> None:
         raise TlsConfigError(f"ssl.cipher.suites: OpenSSL supports none of {', '.join(older)}") from None
 
 
+def openssl_name(name: str) -> str:
+    """OpenSSL's name of a suite of TLS 1.2 or older; a name that is not Java's comes back as it is."""
+    _, _, rest = name.partition("_")
+    exchange, joined, suite = rest.partition("_WITH_")
+    cipher, _, digest = suite.rpartition("_")
+    if not joined or exchange not in _KEY_EXCHANGES or cipher not in _CIPHERS:
+        return name
+    tail = "" if cipher == "CHACHA20_POLY1305" else f"-{digest}"
+    return f"{_KEY_EXCHANGES[exchange]}{_CIPHERS[cipher]}{tail}"
+
+
 def _set_newest(context: ssl.SSLContext, names: list[str]) -> None:
-    offered = [each["name"] for each in context.get_ciphers() if each["name"] in CIPHERS_1_3]
+    offered = [each["name"] for each in context.get_ciphers() if each["name"] in _CIPHERS_1_3]
     if set(names) == set(offered):
         return
     choose = getattr(context, "set_ciphersuites", None)

@@ -7,13 +7,16 @@ writes PKCS12 unless told otherwise. PKCS12 is read by `cryptography` (the extra
 from __future__ import annotations
 
 import base64
+import hashlib
+import hmac
 import logging
 import re
 from dataclasses import dataclass, field
+from typing import Final
 
 from odradek.network.inputs.small_file import read_small
 from odradek.network.inputs.text_files import TextError, decode
-from odradek.network.tls.jks import MAGIC, JksError, JksStore
+from odradek.network.tls.certificates import CertificateError, elements
 
 logger = logging.getLogger("network.tls.stores")
 
@@ -22,6 +25,13 @@ _LINE = 64
 TYPES = ("JKS", "PKCS12", "PEM")
 MAX_BYTES = 4 << 20
 """Of one store: more than two thousand certificates."""
+
+
+JKS_MAGIC: Final = b"\xfe\xed\xfe\xed"
+_JKS_KEY: Final = 1
+_JKS_CERTIFICATE: Final = 2
+_JKS_DIGEST: Final = 20
+_JKS_WHITENER: Final = b"Mighty Aphrodite"
 
 
 class TlsConfigError(ValueError):
@@ -46,7 +56,7 @@ def read_key_store(location: str, kind: str, password: str | None, key_password:
     if kind == "PEM":
         return pem_key_store(_text("ssl.keystore.location", data), None)
     try:
-        if data[:4] == MAGIC:
+        if data[:4] == JKS_MAGIC:
             store = JksStore(data, password)
             key, chain = store.private_key(key_password if key_password is not None else password), store.chain
         else:
@@ -77,7 +87,9 @@ def read_trust_store(location: str, kind: str, password: str | None) -> tuple[by
     if kind == "PEM":
         return pem_trust_store(_text("ssl.truststore.location", data))
     try:
-        trusted = JksStore(data, password).trusted if data[:4] == MAGIC else _pkcs12_trusted(location, data, password)
+        trusted = (
+            JksStore(data, password).trusted if data[:4] == JKS_MAGIC else _pkcs12_trusted(location, data, password)
+        )
     except ValueError as error:
         raise TlsConfigError(f"ssl.truststore.location: {location} cannot be read: {error}") from None
     if not trusted:
@@ -159,3 +171,95 @@ def _pkcs12_trusted(location: str, data: bytes, password: str | None) -> list[by
             "store"
         )
     return list(dict.fromkeys(chain[:1] + (trusted or [])))
+
+
+class JksError(ValueError):
+    """A store that cannot be read; the text says why."""
+
+
+class JksStore:
+    """The entries of a JKS store: its first private key with the chain, and the trusted certificates.
+
+    The format is small and has been frozen since 1998. The one library for it, pyjks, has had no release for years and
+    brings three others.
+    """
+
+    def __init__(self, data: bytes, password: str | None) -> None:
+        """Without `password` the store's integrity is not checked, as in Java. Raises `JksError`."""
+        self._data = data
+        self._at = 0
+        self._key: bytes | None = None
+        self.chain: list[bytes] = []
+        self.trusted: list[bytes] = []
+        if data[:4] != JKS_MAGIC or len(data) < 12 + _JKS_DIGEST:
+            raise JksError("not a JKS key store")
+        if password is not None:
+            expected = hashlib.sha1(_bytes(password) + _JKS_WHITENER + data[:-_JKS_DIGEST]).digest()
+            if not hmac.compare_digest(expected, data[-_JKS_DIGEST:]):
+                raise JksError("Keystore was tampered with, or password was incorrect")
+        self._at = 4
+        version = self._number(4)
+        if version not in (1, 2):
+            raise JksError(f"JKS version {version} is not supported, only 1 and 2")
+        for _ in range(self._number(4)):
+            self._entry(version)
+        if password is not None and self._at != len(data) - _JKS_DIGEST:
+            raise JksError("the entries of the key store do not end at its checksum")
+
+    def private_key(self, password: str | None) -> bytes | None:
+        """In PKCS 8; None without one. Raises `JksError` for the wrong password."""
+        return None if self._key is None else _uncover(self._key, password)
+
+    def _entry(self, version: int) -> None:
+        kind = self._number(4)
+        self._take(self._number(2))  # alias
+        self._take(8)  # when it was made
+        if kind == _JKS_CERTIFICATE:
+            self.trusted.append(self._certificate(version))
+        elif kind == _JKS_KEY:
+            protected = self._take(self._number(4))
+            chain = [self._certificate(version) for _ in range(self._number(4))]
+            self.trusted += chain[:1]  # Java trusts a key's own certificate, but not its issuers
+            if self._key is None:
+                self._key, self.chain = protected, chain
+        else:
+            raise JksError(f"unknown key store entry type {kind}")
+
+    def _certificate(self, version: int) -> bytes:
+        if version > 1:
+            self._take(self._number(2))  # type
+        return self._take(self._number(4))
+
+    def _number(self, size: int) -> int:
+        return int.from_bytes(self._take(size), "big")
+
+    def _take(self, size: int) -> bytes:
+        taken = self._data[self._at : self._at + size]
+        if len(taken) != size:
+            raise JksError("the key store is truncated")
+        self._at += size
+        return taken
+
+
+def _bytes(password: str) -> bytes:
+    return password.encode("utf-16-be")
+
+
+def _uncover(protected: bytes, password: str | None) -> bytes:
+    """The key under Sun's own protection: a stream of SHA-1 digests, and a digest at the end to know it by."""
+    if password is None:
+        raise JksError("a key in a JKS key store needs its password")
+    try:
+        (outer,) = elements(protected)
+        covered = list(elements(outer.content))[1].content
+    except (CertificateError, IndexError, ValueError):
+        raise JksError("a key entry is damaged") from None
+    secret = _bytes(password)
+    digest, covered, check = covered[:_JKS_DIGEST], covered[_JKS_DIGEST:-_JKS_DIGEST], covered[-_JKS_DIGEST:]
+    key = bytearray()
+    for at in range(0, len(covered), _JKS_DIGEST):
+        digest = hashlib.sha1(secret + digest).digest()
+        key += bytes(left ^ right for left, right in zip(covered[at : at + _JKS_DIGEST], digest, strict=False))
+    if not hmac.compare_digest(hashlib.sha1(secret + key).digest(), check):
+        raise JksError("Cannot recover key: the password of the key is wrong")
+    return bytes(key)

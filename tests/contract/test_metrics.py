@@ -23,7 +23,6 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_message
 from odradek.network.protocol.api import API, ApiKey
-from odradek.network.protocol.deprecated_versions import LAST_DEPRECATED
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.offset_commit import (
@@ -31,6 +30,7 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
+from odradek.network.server.requests.metrics import LAST_DEPRECATED
 from tests.support import wire
 from tests.support.cluster import HOST, Broker, Cluster
 from tests.support.error_cases import CASES, EMPTY, EXISTING, LIMITED

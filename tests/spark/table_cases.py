@@ -12,7 +12,7 @@ import pytest
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from pyarrow.fs import FileSelector
 
-from odradek.spark_jobs.tables.jars.download import local_jar
+from odradek.spark_jobs.tables.jars.cache import local_jars
 from odradek.spark_jobs.tables.jars.selection import DELTA_SETTINGS, Installation, format_jars, s3_jars
 from tests.spark.apicurio import apicurio
 from tests.spark.connect import running_connect
@@ -177,7 +177,7 @@ def test_archives_on_s3(cluster, tmp_path):
 def test_history_under_spark_connect(cluster, tmp_path, monkeypatch):
     monkeypatch.setenv("ODRADEK_JAR_DIR", jar_environment()["ODRADEK_JAR_DIR"])
     jars = format_jars("delta", Installation.find().version_of("spark-core"))
-    settings = {**SMALL, **DELTA_SETTINGS, "spark.driver.extraClassPath": ":".join(str(local_jar(j)) for j in jars)}
+    settings = {**SMALL, **DELTA_SETTINGS, "spark.driver.extraClassPath": ":".join(map(str, local_jars(jars)))}
     topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
     first, second = schemas.register(1, id="int"), schemas.register(2, id="long", paid="boolean")
     with running_connect(tmp_path, settings) as url, driver(tmp_path, jar_environment(), ["--master", url]) as job:
@@ -200,7 +200,7 @@ def test_delta_and_s3_under_spark_connect(cluster, tmp_path, monkeypatch):
     spark = Installation.find()
     monkeypatch.setenv("ODRADEK_JAR_DIR", jar_environment()["ODRADEK_JAR_DIR"])
     jars = [*format_jars("delta", spark.version_of("spark-core")), *s3_jars(spark.version_of("hadoop-client-api"))]
-    settings = {**SMALL, **DELTA_SETTINGS, "spark.driver.extraClassPath": ":".join(str(local_jar(j)) for j in jars)}
+    settings = {**SMALL, **DELTA_SETTINGS, "spark.driver.extraClassPath": ":".join(map(str, local_jars(jars)))}
     with s3_server() as s3:
         for name, value in s3.environment().items():
             monkeypatch.setenv(name, value)

@@ -137,13 +137,12 @@ def compactions_of_a_short_run(spark, kind, path, source):
     """Runs in the driver: a continuous job that compacts every two batches, and is stopped after its first."""
     from odradek.spark_jobs.jobs import table
     from odradek.spark_jobs.tables.columns import decoding
-    from odradek.spark_jobs.tables.writing import run as _batches
-    from odradek.spark_jobs.tables.writing import writer
+    from odradek.spark_jobs.tables.writing import run, writer
 
     with (
         mock.patch.object(writer, "COMPACT_EVERY_BATCHES", 2),
         mock.patch.object(writer.BatchWriter, "maintain") as maintain,
-        mock.patch.object(_batches, "pause", side_effect=KeyboardInterrupt),
+        mock.patch.object(run, "pause", side_effect=KeyboardInterrupt),
         contextlib.suppress(KeyboardInterrupt),
     ):
         table.run(spark, path, source, decoding.RawValues(), kind=kind, every="1 hour")

@@ -15,12 +15,21 @@ from typing import Any, TypeAlias
 
 from odradek.network.protocol.codec import primitives
 from odradek.network.protocol.codec.codegen import Source, literal, present, tagged
-from odradek.network.protocol.codec.encoded import Encoded
 from odradek.network.protocol.fields import FIXED_FORMATS, UNSET, Field, MessageSchema, Schema
 
 Encoder: TypeAlias = Callable[[Any, list[Any], list[int]], None]
 
 _HEAD = "def encode(m, parts, marks):"
+
+
+class Encoded(list[Any]):
+    """The elements, and in `parts` their bytes in the version of the response, which the encoder takes instead.
+
+    Only the arrays of structs named in `ELEMENTS` are checked for it, so that no other message pays for the check.
+    """
+
+    ELEMENTS = frozenset({"MetadataResponseTopic"})
+    parts: list[bytes]
 
 
 def compile_encoder(message: type[MessageSchema], version: int) -> Encoder:

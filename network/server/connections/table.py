@@ -14,7 +14,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.network.protocol.api import ApiKey
-from odradek.network.server.connections.deadlines import Deadlines
 from odradek.network.server.connections.flow import CLOSING, DRAINING
 from odradek.network.server.connections.server_connection import ServerConnection
 from odradek.network.server.limits.connection_budget import CONTENDED_PROVISIONAL_MS, PROVISIONAL_MS, ConnectionBudget
@@ -22,9 +21,11 @@ from odradek.network.server.requests.connection_info import UNKNOWN_SOFTWARE
 
 if TYPE_CHECKING:
     from odradek.network.sasl.mechanism import Credential
+    from odradek.network.server.connections.server_connection import ServerConnection
     from odradek.network.server.event_loop import EventLoop
     from odradek.network.server.limits.connection_quotas import ConnectionQuotas
     from odradek.timer.clock import Clock
+
 
 logger = logging.getLogger("network.server.connection_table")
 
@@ -36,6 +37,8 @@ HANDSHAKES = 500
 """Handshakes that may be under way on a processor; one more closes the oldest."""
 
 _MS = 1_000_000
+_CHECK_S = 1.0
+
 _SLACK_S = 0.001
 
 
@@ -71,10 +74,10 @@ class ConnectionTable:
         self._connections: OrderedDict[ServerConnection, None] = OrderedDict()  # least recently used first
         self.mark_used = self._connections.move_to_end
         """`touch` for a caller that sets `last_active_ns` itself."""
-        self._handshakes = Deadlines(loop, self._now, HANDSHAKE_MS, self._close_handshake)
-        self._logins = Deadlines(loop, self._now, max_login_ms, self._close_login)
+        self._handshakes = _Deadlines(loop, self._now, HANDSHAKE_MS, self._close_handshake)
+        self._logins = _Deadlines(loop, self._now, max_login_ms, self._close_login)
         self._budget = budget or ConnectionBudget(clock)
-        self._provisional = Deadlines(loop, self._now, PROVISIONAL_MS, self._end_provisional)
+        self._provisional = _Deadlines(loop, self._now, PROVISIONAL_MS, self._end_provisional)
 
     def __len__(self) -> int:
         return len(self._connections)
@@ -269,6 +272,62 @@ class ConnectionTable:
                     self.close(oldest, "idle for too long")
         finally:
             self.watch_idle()
+
+
+class _Deadlines:
+    """Closes the connections that are late with a handshake or a login, to a second.
+
+    Only the processor's thread uses it, and it holds no more than that processor's connections.
+    """
+
+    def __init__(
+        self,
+        loop: EventLoop,
+        now_ns: Callable[[], int],
+        limit_ms: int,
+        close: Callable[[ServerConnection], None],
+    ) -> None:
+        """`close` must call `done`. A negative limit is none."""
+        self._loop = loop
+        self._now = now_ns
+        self._limit_ms = limit_ms
+        self._close = close
+        self._since: OrderedDict[ServerConnection, int] = OrderedDict()  # oldest first
+        self._checks = False
+
+    def __len__(self) -> int:
+        return len(self._since)
+
+    def begin(self, connection: ServerConnection) -> None:
+        """Its time runs from now."""
+        if self._limit_ms < 0:
+            return
+        self._since[connection] = self._now()
+        if not self._checks:
+            self._checks = True
+            self._loop.call_later(_CHECK_S, self._check)
+
+    def done(self, connection: ServerConnection) -> None:
+        """It was in time, or is closed. Idempotent."""
+        self._since.pop(connection, None)
+
+    def close_oldest(self) -> None:
+        """Make room."""
+        self._close(next(iter(self._since)))
+
+    def close_older_than(self, age_ms: int) -> None:
+        limit = self._now() - age_ms * _MS
+        while self._since:
+            connection, since = next(iter(self._since.items()))
+            if since > limit:
+                break
+            self._close(connection)
+
+    def _check(self) -> None:
+        self.close_older_than(self._limit_ms)
+        self._checks = bool(self._since)
+        if self._checks:
+            self._loop.call_later(_CHECK_S, self._check)
 
 
 def _hang_up(fd: int) -> None:

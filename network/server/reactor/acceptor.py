@@ -13,8 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from odradek.network.addresses import check_wildcard, listen_on
-from odradek.network.bind_errors import ForbiddenPortError
+from odradek.network.addresses import ForbiddenPortError, check_wildcard, listen_on
 from odradek.network.server.limits.connection_budget import CONTENDED_PROVISIONAL_MS, ConnectionBudget
 from odradek.network.server.limits.connection_quotas import ConnectionQuotas, ConnectionRateExceeded, TooManyConnections
 from odradek.network.server.reactor.wake_up import WakeUp

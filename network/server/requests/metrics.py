@@ -12,14 +12,13 @@ from functools import cache, partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
-from odradek.network.protocol.api import API
-from odradek.network.protocol.deprecated_versions import LAST_DEPRECATED
+from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.server.requests.deprecated_requests import DeprecatedRequests
 
 if TYPE_CHECKING:
     from odradek.network.server.requests.request import Request
     from odradek.timer.metrics import Histogram, Metrics
+
 
 RequestLog = Callable[[], "Callable[[Request, int], None] | None"]
 """Who is to be told of finished requests, with the time at which the answer was out; asked at every flush."""
@@ -191,6 +190,61 @@ class RequestMetrics:
                     self._deprecated.mark(name, version, client, count)
         for (key, code), count in errors.items():
             self._meter("ErrorsPerSec", request=API[key].name, error=ErrorCode.of(code).name).mark(count)
+
+
+# The versions that Kafka 3.9 serves and Kafka 4 does not (KIP-896) run from 0 to these.
+LAST_DEPRECATED: dict[int, int] = {
+    ApiKey.PRODUCE: 2,
+    ApiKey.FETCH: 3,
+    ApiKey.LIST_OFFSETS: 0,
+    ApiKey.OFFSET_COMMIT: 1,
+    ApiKey.OFFSET_FETCH: 0,
+    ApiKey.JOIN_GROUP: 1,
+    ApiKey.CREATE_TOPICS: 1,
+    ApiKey.DELETE_TOPICS: 0,
+    ApiKey.OFFSET_FOR_LEADER_EPOCH: 1,
+    ApiKey.DESCRIBE_ACLS: 0,
+    ApiKey.CREATE_ACLS: 0,
+    ApiKey.DELETE_ACLS: 0,
+    ApiKey.DESCRIBE_CONFIGS: 0,
+    ApiKey.ALTER_REPLICA_LOG_DIRS: 0,
+    ApiKey.DESCRIBE_LOG_DIRS: 0,
+    ApiKey.CREATE_DELEGATION_TOKEN: 0,
+    ApiKey.RENEW_DELEGATION_TOKEN: 0,
+    ApiKey.EXPIRE_DELEGATION_TOKEN: 0,
+    ApiKey.DESCRIBE_DELEGATION_TOKEN: 0,
+}
+
+
+MAX_CLIENTS = 100
+OTHER = ("other", "other")
+
+Client = tuple[str, str]
+"""The names of the software and of its version."""
+
+
+class DeprecatedRequests:
+    """Counts requests in deprecated versions by the software that sends them (`DeprecatedRequestsPerSec`).
+
+    A client names its software itself, so only the first `MAX_CLIENTS` get series of their own, and the others count as
+    `OTHER`. The meters are the registry's, so several processors count together.
+    """
+
+    def __init__(self, metrics: Metrics, group: str, type_: str) -> None:
+        self._meter = cache(partial(metrics.meter, group, type_, "DeprecatedRequestsPerSec"))
+        self._clients: set[Client] = set()
+
+    def mark(self, request: str, version: int, client: Client, count: int) -> None:
+        if client not in self._clients:
+            if len(self._clients) < MAX_CLIENTS:
+                self._clients.add(client)
+            else:
+                client = OTHER
+        software, software_version = client
+        meter = self._meter(
+            request=request, version=str(version), clientSoftwareName=software, clientSoftwareVersion=software_version
+        )
+        meter.mark(count)
 
 
 def _histograms_of(metrics: Metrics, request: str, names: tuple[str, ...]) -> tuple[Histogram, ...]:

@@ -35,8 +35,8 @@ from odradek.spark_jobs.connector.writing.unfinished import ENDED_OPTION, RECORD
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.options.write import WriteOptions
 from odradek.spark_jobs.records import encode_loop as enc
-from odradek.spark_jobs.records import timestamps as _timestamps
 from odradek.spark_jobs.records.encoder import Columns, Headers, RowError, Slices, encode_batches
+from odradek.spark_jobs.records.timestamps import HEADER, in_headers
 from odradek.spark_jobs.spark_versions import DataSourceArrowWriter, DataSourceStreamArrowWriter, WriterCommitMessage
 from odradek.spark_jobs.workers.contact import Contact
 from odradek.spark_jobs.workers.garbage import freeze_imports
@@ -284,9 +284,9 @@ class _Spread:
             timestamps = stamps.fill_null(now_ms * 1000).to_numpy(zero_copy_only=False) // 1000
             if stamps.null_count and "headers" in by_name:
                 try:
-                    rows, numbers = _timestamps.in_headers(stamps, by_name["headers"])
+                    rows, numbers = in_headers(stamps, by_name["headers"])
                 except ValueError as error:
-                    raise RowError(f"the header {_timestamps.HEADER} must be a number: {error}") from None
+                    raise RowError(f"the header {HEADER} must be a number: {error}") from None
                 timestamps[rows] = numbers
                 headers.edges[rows, 1] -= 1
             if len(timestamps) and timestamps.min() < _NO_TIMESTAMP:

@@ -8,8 +8,10 @@ A record that contains itself is JSON text where it recurs.
 
 from __future__ import annotations
 
+import functools
 import io
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 import pyarrow as pa
@@ -22,14 +24,13 @@ from odradek.schemas.avro.schema import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_W
 from odradek.schemas.avro.schema import parse_avro, read_payload
 from odradek.schemas.avro.values import read_value, with_length
 from odradek.schemas.registry.client import Schema
-from odradek.spark_jobs.schemas.avro.avro_shapes import avro_shape, expanded_types, without_recursion
-from odradek.spark_jobs.schemas.avro.column_types import AvroType, avro_type, column_type
+from odradek.spark_jobs.schemas.avro.column_types import AvroType, avro_type, column_type, single_type
 from odradek.spark_jobs.schemas.avro.plan import avro_program
 from odradek.spark_jobs.schemas.avro.resolution import Plan, resolve
 from odradek.spark_jobs.schemas.carried import MAX_TYPES
 from odradek.spark_jobs.schemas.columnar.program import Program
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
-from odradek.spark_jobs.schemas.shapes import FieldError, Shape
+from odradek.spark_jobs.schemas.shapes import ARRAY, AS_TEXT, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
 
 MAX_READER_TYPES = MAX_TYPES
 """Types in a reader schema once its named types are expanded, as a Spark schema needs them."""
@@ -49,8 +50,8 @@ class AvroDecoder:
         parsed, named = parse_avro(reader)
         self._reader = avro_type(parsed, named)
         if endless(parsed, named) is not None:
-            self._reader = without_recursion(self._reader)
-        if expanded_types(self._reader) > MAX_READER_TYPES:
+            self._reader = _without_recursion(self._reader)
+        if _expanded_types(self._reader) > MAX_READER_TYPES:
             raise UnsupportedSchemaError(f"schema {reader.id} expands to more than {MAX_READER_TYPES} types")
         self.arrow_type = column_type(self._reader)
         self._writers: dict[int, _Writer] = {}
@@ -81,7 +82,7 @@ class AvroDecoder:
 
     def shape(self) -> Shape:
         """The shape of the values that `read_plain` returns."""
-        return avro_shape(self._reader)
+        return _shape(self._reader)
 
     def program(self, writer: Schema) -> Program | None:
         root, _, depth_check = remembered(self._writers, writer, self._plan)
@@ -109,3 +110,68 @@ def _unreadable(top: Any, wire: Any, writer: AvroType, stream: io.BytesIO) -> Fi
             inner = _unreadable(top, part["type"], field.type, stream) if is_nested else None
             return FieldError(field.name, inner or payload_fault(error))
     return None
+
+
+def _without_recursion(root: AvroType) -> AvroType:
+    """The type in which every record that leads back to the record around it is marked `AS_TEXT` and has no fields."""
+
+    @functools.cache
+    def copy(avro: AvroType, owner: AvroType | None) -> AvroType:
+        if avro.kind != "record":
+            return replace(avro, children=tuple(copy(each, owner) for each in avro.children))
+        if owner is None:
+            return replace(avro, fields=tuple(each._replace(type=copy(each.type, avro)) for each in avro.fields))
+        recurs = owner.name in reached(avro)
+        return AvroType("record", {**avro.attributes, AS_TEXT: True}) if recurs else copy(avro, None)
+
+    @functools.cache
+    def reached(start: AvroType) -> set[str]:
+        found, left = set(), [start]
+        while left:
+            avro = left.pop()
+            if avro not in found:
+                found.add(avro)
+                left += [*avro.children, *(each.type for each in avro.fields)]
+        return {each.name for each in found if each.kind == "record"}
+
+    return copy(root, None)
+
+
+def _expanded_types(root: AvroType) -> int:
+    """The number of types in a finite type, counting a named type at every use."""
+
+    @functools.cache
+    def size(avro: AvroType) -> int:
+        return 1 + sum(map(size, (*avro.children, *(each.type for each in avro.fields))))
+
+    return size(root)
+
+
+def _shape(avro: AvroType) -> Shape:
+    """The shape of the values that are read with this finite type as the reader schema."""
+    if avro.kind != "union":
+        return Shape(() if avro.kind == "null" else (_branch(avro),))
+    if (single := single_type(avro)) is not None:
+        return Shape((_branch(single),), is_union=True)
+    return Shape(tuple(map(_branch, avro.members)), _member, is_union=True)
+
+
+def _member(value: dict[str, Any]) -> tuple[int, Any]:
+    ((name, inner),) = value.items()
+    return int(name.removeprefix("member")), inner
+
+
+def _branch(avro: AvroType) -> Branch:
+    name, aliases = avro.name, tuple(avro.attributes.get("aliases", ()))
+    if AS_TEXT in avro.attributes:
+        return Branch(JSON_TEXT, name=name, aliases=aliases)
+    if avro.kind == "record":
+        fields = {each.name: _shape(each.type) for each in avro.fields}
+        return Branch(RECORD, name=name, aliases=aliases, fields=fields)
+    if avro.kind in (ARRAY, MAP):
+        return Branch(avro.kind, pa.string(), name, item=_shape(avro.children[0]))
+    kind = column_type(avro)
+    unit = avro.logical if avro.logical and (pa.types.is_integer(kind) or kind == pa.binary()) else ""
+    if unit == "decimal":
+        unit = f"decimal with scale {avro.attributes.get('scale', 0)}"
+    return Branch(SCALAR, kind, name, aliases, unit)

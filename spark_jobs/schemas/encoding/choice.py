@@ -8,8 +8,10 @@ import itertools
 import logging
 from collections.abc import Iterator
 from dataclasses import dataclass
+from decimal import Decimal
 from typing import Any
 
+import numpy as np
 import pyarrow as pa
 from pyspark.sql import types
 
@@ -19,11 +21,11 @@ from odradek.schemas.registry.admin import RefusedError, RegistryAdmin
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF, FolderRegistry, Registry, Schema
 from odradek.spark_jobs.schemas.carried import check_carried
 from odradek.spark_jobs.schemas.decoding import spark_type
+from odradek.spark_jobs.schemas.encoding import values as v
 from odradek.spark_jobs.schemas.encoding.derived import derived_schema, next_schema
 from odradek.spark_jobs.schemas.encoding.derived.earlier import Earlier
 from odradek.spark_jobs.schemas.encoding.encoder import Encode, writer
 from odradek.spark_jobs.schemas.encoding.json_text import undeclared_properties
-from odradek.spark_jobs.schemas.encoding.narrow import narrow_fields
 from odradek.spark_jobs.schemas.encoding.values import in_field
 from odradek.spark_jobs.spark_versions import arrow_type
 
@@ -197,7 +199,7 @@ def _check_column(schema: Schema, column: pa.DataType, message: str | None) -> N
     write = writer(schema, column, message)
     if column == pa.null():
         return
-    if schema.kind != JSON and (narrow := narrow_fields(write, column)):
+    if schema.kind != JSON and (narrow := _narrow_fields(write, column)):
         logger.warning(
             "schema %s is narrower than the column: %s. A value that does not fit cannot be written. If such values "
             "can occur, use a new field, convert them with cast() or date_trunc(), or upgrade the readers and register "
@@ -237,3 +239,30 @@ def _check(kind: Any) -> None:
         _check(kind.elementType)
     elif not isinstance(kind, _SCALARS):
         raise ValueError(f"the type {kind.simpleString()} is not supported; cast it")
+
+
+def _narrow_fields(write: v.Write, kind: pa.DataType) -> dict[str, str]:
+    """Return the schema's type by path, for the fields that hold fewer numbers or times than the column's."""
+    values = v.Values(pa.array([_extreme(kind, sign) for sign in (1, -1)], kind), np.arange(2), {})
+    write(values)
+    return values.exceeded
+
+
+def _extreme(kind: pa.DataType, sign: int) -> Any:
+    """Return a value that needs the type's whole width. It is null for a type without one, such as a string."""
+    if pa.types.is_struct(kind):
+        return {each.name: _extreme(each.type, sign) for each in kind}
+    if pa.types.is_map(kind):
+        key = "" if v.is_text(kind.key_type) else _extreme(kind.key_type, sign)
+        return [] if key is None else [(key, _extreme(kind.item_type, sign))]
+    if pa.types.is_list(kind):
+        return [_extreme(kind.value_type, sign)]
+    if pa.types.is_integer(kind):
+        return sign * (2 ** (kind.bit_width - 1) - 1)
+    if pa.types.is_decimal(kind):
+        return Decimal((sign < 0, (9,) * kind.precision, -kind.scale))
+    if pa.types.is_floating(kind):
+        return 0.1
+    if pa.types.is_timestamp(kind):
+        return 1
+    return True if kind == pa.bool_() else None

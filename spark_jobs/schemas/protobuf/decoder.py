@@ -11,12 +11,13 @@ from __future__ import annotations
 import datetime
 import functools
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import pyarrow as pa
 
 from odradek.schemas.framing import path_bytes
+from odradek.schemas.protobuf.meaning import common_fields, is_displaced, is_lossy, misread_symbols, reachable_fields
 from odradek.schemas.protobuf.schema import chosen_message, messages_by_path
 from odradek.schemas.protobuf.schema import compile_schema as _compile
 from odradek.schemas.protobuf.values import message_to_json
@@ -27,7 +28,6 @@ from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaEr
 from odradek.spark_jobs.schemas.framing import FrameError, message_path
 from odradek.spark_jobs.schemas.protobuf.decimals import decimal_converter, decimal_type, is_decimal
 from odradek.spark_jobs.schemas.protobuf.plan import protobuf_program
-from odradek.spark_jobs.schemas.protobuf.protobuf_changes import check_values, may_change_values
 from odradek.spark_jobs.schemas.shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
 
 _UINT64 = pa.decimal128(20, 0)
@@ -75,7 +75,7 @@ class ProtobufDecoder:
         try:
             message = self._class.FromString(payload[at:])
             if own_class is not None:
-                check_values(own_class.FromString(payload[at:]), message)
+                _check_values(own_class.FromString(payload[at:]), message)
             return message
         except Exception as error:  # DecodeError, of whichever implementation is there
             raise RecordError(f"schema {writer.id}: {error}") from None
@@ -110,7 +110,7 @@ class ProtobufDecoder:
         file = _compile(schema)
         paths = messages_by_path(schema, file)
         own = file.pool.FindMessageTypeByName(self._name) if self._name in paths.values() else None
-        is_lossy = own is not None and may_change_values(own, self._class.DESCRIPTOR)
+        is_lossy = own is not None and _may_change_values(own, self._class.DESCRIPTOR)
         return _Writer(paths, message_factory.GetMessageClass(own) if is_lossy else None)
 
 
@@ -286,3 +286,58 @@ def _plain(field: Any) -> Callable[[Any], Any]:
     if field.has_presence:
         return lambda message: convert(getattr(message, field.name)) if message.HasField(field.name) else None
     return lambda message: convert(getattr(message, field.name))
+
+
+def _may_change_values(writer: Any, reader: Any) -> bool:
+    """Whether the parser may give the reader other values than were written, for two descriptors of messages."""
+    return any(
+        is_lossy(*pair) or is_displaced(*pair) or misread_symbols(*pair) or pair[0].is_repeated > pair[1].is_repeated
+        for pair in reachable_fields([(writer, reader)])
+    )
+
+
+def _check_values(written: Any, read: Any) -> None:
+    """Raise FieldError if one payload, parsed as both messages, has other values for the reader than were written."""
+    for one, other in common_fields(written.DESCRIPTOR, read.DESCRIPTOR):
+        if one.has_presence and not written.HasField(one.name):
+            continue
+        before, after = _values(written, one), _values(read, other)
+        try:
+            _check_field(one, other, before, after)
+            if one.message_type and other.message_type:
+                if _holds_map(written, one) and _holds_map(read, other):
+                    before, after = _same_keys(before, after)
+                for pair in zip(before, after, strict=False):
+                    _check_values(*pair)
+        except ValueError as error:
+            raise FieldError(other.name, error) from None
+
+
+def _check_field(written: Any, read: Any, before: list[Any], after: list[Any]) -> None:
+    if len(before) > 1 and not read.is_repeated:
+        raise ValueError(f"it has {len(before)} values, and the reader's field holds one")
+    if any(before) and is_displaced(written, read):
+        raise ValueError(f"its number is that of the writer's {written.name}")
+    if any(before) and is_lossy(written, read) and before != after:
+        raise ValueError(f"{before[-1]!s:.60} cannot be read as the reader's type")
+    if (symbols := misread_symbols(written, read)) and (misread := [symbols[n] for n in before if n in symbols]):
+        raise ValueError(f"the number of {misread[0]} has another meaning in the reader's enum")
+
+
+def _holds_map(message: Any, field: Any) -> bool:
+    return isinstance(getattr(message, field.name), Mapping)
+
+
+def _values(message: Any, field: Any) -> list[Any]:
+    """Those of a map are its entries, as messages."""
+    found = getattr(message, field.name)
+    if _holds_map(message, field):
+        return [found.GetEntryClass()(key=key, value=each) for key, each in found.items()]
+    return list(found) if field.is_repeated else [found]
+
+
+def _same_keys(before: list[Any], after: list[Any]) -> tuple[list[Any], list[Any]]:
+    by_key = {each.key: each for each in after}
+    if lost := [each.key for each in before if each.key not in by_key]:
+        raise ValueError(f"the entry {lost[0]!r:.60} cannot be read as the reader's type")
+    return before, [by_key[each.key] for each in before]

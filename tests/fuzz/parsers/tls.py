@@ -5,7 +5,7 @@ import hashlib
 from cryptography import x509
 
 from odradek.network.tls import certificates
-from odradek.network.tls.jks import MAGIC, JksStore
+from odradek.network.tls.stores import JKS_MAGIC, JksStore
 from tests.fuzz.parsers.draw import Draw
 
 _ED25519 = bytes.fromhex("300506032b6570")
@@ -88,7 +88,7 @@ def key_store(draw):
     entries = [(2, each) for each in draw.several(stored, 2)]
     if chain := draw.several(stored, 2):
         entries.append((1, draw.sized(_protected_key(draw)) + draw.fixed(len(chain), 4) + b"".join(chain)))
-    data = MAGIC + draw.fixed(version, 4) + draw.fixed(len(entries), 4)
+    data = JKS_MAGIC + draw.fixed(version, 4) + draw.fixed(len(entries), 4)
     for alias, (kind, body) in enumerate(entries):
         data += draw.fixed(kind, 4) + draw.sized(b"%d" % alias, 2) + bytes(8) + body
     return draw.damaged(data + _digest(b"Mighty Aphrodite" + data))

@@ -11,9 +11,8 @@ from typing import Any
 
 import pytest
 
-from odradek.network.tls.ciphers import openssl_name
 from odradek.network.tls.client import CurrentContext
-from odradek.network.tls.settings import check_replaceable, is_current, read_settings
+from odradek.network.tls.settings import check_replaceable, is_current, openssl_name, read_settings
 from odradek.network.tls.stores import MAX_BYTES, TlsConfigError, pem_key_store, read_key_store, read_trust_store
 from tests.support.certificates import PASSWORD, Authority, Identity
 from tests.support.cluster import ROOT

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from odradek.broker.monitoring.metrics import Meter, MetricsRegistry
-from odradek.network.server.requests.deprecated_requests import MAX_CLIENTS, OTHER, DeprecatedRequests
+from odradek.network.server.requests.metrics import MAX_CLIENTS, OTHER, DeprecatedRequests
 
 
 def test_clients_above_the_bound_count_together() -> None:

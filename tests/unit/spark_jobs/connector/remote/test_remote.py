@@ -22,7 +22,7 @@ from odradek.spark_jobs.connector.cluster import ClusterMetadata, DataLossError,
 from odradek.spark_jobs.connector.offsets.planning import Range
 from odradek.spark_jobs.connector.reading.batch import OdradekReader
 from odradek.spark_jobs.connector.reading.tasks import RangePartition, fetch_rows, tasks
-from odradek.spark_jobs.connector.remote import splitting
+from odradek.spark_jobs.connector.remote import reading
 from odradek.spark_jobs.driver.session import unsplit
 from odradek.spark_jobs.options import store as settings
 from odradek.spark_jobs.options.checks import OptionError
@@ -323,7 +323,7 @@ class TestSplitting:
     )
 
     def borders(self, start, end, size):
-        parts = splitting.split_by_size(Range("t", 0, start, end), self.MANIFEST, size)
+        parts = reading.split_by_size(Range("t", 0, start, end), self.MANIFEST, size)
         assert all(one.end == following.start for one, following in pairwise(parts))
         return [start, *(part.end for part in parts)]
 
@@ -333,7 +333,7 @@ class TestSplitting:
         assert self.borders(300, 400, 1) == [300, 400]
 
     def test_the_number_of_tasks_is_limited(self, monkeypatch):
-        monkeypatch.setattr(splitting, "MAX_TASKS", 4)
+        monkeypatch.setattr(reading, "MAX_TASKS", 4)
         assert self.borders(0, 100, 1) == [0, 25, 50, 75, 100]
 
     def test_jobs_that_need_order_do_not_split(self):

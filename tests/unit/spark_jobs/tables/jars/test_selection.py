@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from odradek.spark_jobs.driver.session import Launch, pairs
 from odradek.spark_jobs.jobs import archive, table
-from odradek.spark_jobs.tables.jars import download, selection
+from odradek.spark_jobs.tables.jars import cache, selection
 from odradek.spark_jobs.tables.jars.checksums import SHA256
 
 HADOOP = {"4.0.5": "3.4.1", "4.1.4": "3.4.2", "4.2.0": "3.5.0", "4.3.0": "3.5.0"}
@@ -119,13 +119,13 @@ def test_a_download_is_verified_and_cached(tmp_path, monkeypatch):
     monkeypatch.setenv("ODRADEK_JAR_DIR", str(tmp_path / "jars"))
     monkeypatch.setitem(SHA256, "org.example:a:1", hashlib.sha256(b"whole").hexdigest())
     with pytest.raises(click.ClickException, match="or copy the jars to"):
-        download.local_jar("org.example:a:1")
+        cache.local_jars(["org.example:a:1"])
     published.write_bytes(b"who")
     with pytest.raises(click.ClickException, match="its SHA-256 is"):
-        download.local_jar("org.example:a:1")
+        cache.local_jars(["org.example:a:1"])
     assert list((tmp_path / "jars").iterdir()) == []
     published.write_bytes(b"whole")
-    jar = download.local_jar("org.example:a:1")
+    (jar,) = cache.local_jars(["org.example:a:1"])
     published.unlink()
-    assert download.local_jar("org.example:a:1") == jar
+    assert cache.local_jars(["org.example:a:1"]) == [jar]
     assert jar.read_bytes() == b"whole"
