@@ -30,10 +30,9 @@ from benchmarks.method.async_connection import AsyncConnection
 from benchmarks.method.charts import replace_section
 from odradek.broker.coordinators.coordinator_log import Batch, Write
 from odradek.broker.coordinators.groups.classic.requests import JoinRequest, JoinResult, SyncRequest, SyncResult
-from odradek.broker.coordinators.groups.committer import Committer
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.coordinator import GroupCoordinator, Surroundings
-from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata
 from odradek.dev.children.child import free_ports
 from odradek.dev.cluster.brokers import DevCluster
 from odradek.dev.zookeeper.apache import ZooKeeperServer

@@ -18,7 +18,7 @@ from benchmarks.method.targets import HOST
 from benchmarks.request_path.turn_loads import DrivenReader, Steps
 from odradek.broker.cluster.metadata_cache import LiveBroker, Node
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
-from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher_manager import FetcherId
 from odradek.broker.replication.partition import Partition
 from odradek.log.topic_partition import TopicPartition

@@ -21,8 +21,7 @@ from odradek.broker.config.keys.topic import TOPIC_KEYS
 from odradek.broker.config.tiering import is_tiered, refuse_internal
 from odradek.broker.config.topic_config import validate_topic_overrides
 from odradek.broker.coordinators.groups.consumer.config import is_enabled
-from odradek.broker.monitoring.telemetry.match import MatchError
-from odradek.broker.monitoring.telemetry.subscriptions import Subscription
+from odradek.broker.monitoring.telemetry.subscriptions import MatchError, Subscription
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.configs import ANY_VERSION, without_conflict
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -7,12 +7,12 @@ run only on the active controller.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from odradek.broker.admin.default_replication import FLUSH, MIN_ISR, DefaultReplication
-from odradek.broker.admin.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics, HasError
+from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.cluster.zookeeper_errors import client_error_of
 from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys.definition import ConfigError
@@ -29,7 +29,6 @@ from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
 
 if TYPE_CHECKING:
-    from odradek.broker.cluster.metadata_cache import MetadataCache
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.controller.topics.admin import AdminZkClient
 
@@ -43,11 +42,99 @@ still receive the reason if an unresponsive broker blocks the deletion."""
 
 _Results = dict[str, CreatableTopicResult]
 
-
 _DEFAULT = -1
 
 Charge = Callable[[int], None]
 """Told how many partitions are made or deleted, before they are. May raise THROTTLING_QUOTA_EXCEEDED."""
+
+
+class HasError(Protocol):
+    error_code: int
+
+
+ResultT = TypeVar("ResultT", bound=HasError)
+
+
+class _Awaited:
+    """An operation is tried for each topic of an update, so it first looks at one topic that it has waited for."""
+
+    def __init__(self) -> None:
+        self._last: list[str] = []
+
+    def is_any(self, waiting: Callable[[Iterable[str]], list[str]], topics: Iterable[str]) -> bool:
+        self._last = waiting(self._last) or waiting(topics)[-1:]
+        return bool(self._last)
+
+
+class DelayedCreatePartitions(DelayedOperation):
+    """Complete when every partition of every topic that was created or grown without error has a leader.
+
+    Topics still waiting at the timeout answer REQUEST_TIMED_OUT although their creation goes on.
+    """
+
+    def __init__(
+        self,
+        timeout_ms: int,
+        results: Mapping[str, ResultT],
+        partitions: Mapping[str, int],
+        metadata_cache: MetadataCache,
+        callback: Callable[[], None],
+    ) -> None:
+        """`partitions` is how many partitions each topic has to have; topics with an error are not waited for."""
+        super().__init__(timeout_ms)
+        self._results = results
+        self._partitions = partitions
+        self._metadata_cache = metadata_cache
+        self._callback = callback
+        self._awaited = _Awaited()
+
+    def _waiting(self, topics: Iterable[str]) -> list[str]:
+        snapshot = self._metadata_cache.snapshot
+        waiting = []
+        for topic in topics:
+            if self._results[topic].error_code == ErrorCode.NONE:
+                known = snapshot.topics.get(topic, {})
+                states = (known.get(index) for index in range(self._partitions[topic]))
+                if any(state is None or state.leader == -1 for state in states):
+                    waiting.append(topic)
+        return waiting
+
+    def try_complete(self) -> bool:
+        return False if self._awaited.is_any(self._waiting, self._results) else self.force_complete()
+
+    def on_complete(self) -> None:
+        for topic in self._waiting(self._results):
+            self._results[topic].error_code = ErrorCode.REQUEST_TIMED_OUT
+        self._callback()
+
+
+class DelayedDeleteTopics(DelayedOperation):
+    """Complete when no topic that was deleted without error is in the metadata any more."""
+
+    def __init__(
+        self,
+        timeout_ms: int,
+        results: dict[str, ErrorCode],
+        metadata_cache: MetadataCache,
+        callback: Callable[[], None],
+    ) -> None:
+        super().__init__(timeout_ms)
+        self._results = results
+        self._metadata_cache = metadata_cache
+        self._callback = callback
+        self._awaited = _Awaited()
+
+    def _waiting(self, topics: Iterable[str]) -> list[str]:
+        known = self._metadata_cache.snapshot.topics
+        return [topic for topic in topics if self._results[topic] is ErrorCode.NONE and topic in known]
+
+    def try_complete(self) -> bool:
+        return False if self._awaited.is_any(self._waiting, self._results) else self.force_complete()
+
+    def on_complete(self) -> None:
+        for topic in self._waiting(self._results):
+            self._results[topic] = ErrorCode.REQUEST_TIMED_OUT
+        self._callback()
 
 
 class CreationRetries:

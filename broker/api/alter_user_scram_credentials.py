@@ -5,8 +5,8 @@ Every broker hears of the change by the config notification and checks the next 
 
 from __future__ import annotations
 
+from odradek.broker.requests.checks.access import require_controller
 from odradek.broker.requests.checks.cluster_action import require_cluster
-from odradek.broker.requests.checks.controller_only import require_controller
 from odradek.broker.requests.holds.changes import once_applied
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation

@@ -10,7 +10,7 @@ from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.checks.token_callers import caller_of, require_proof, require_tokens
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.security.token import Principal
+from odradek.broker.security.delegation_tokens import Principal
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_delegation_token import (

@@ -10,7 +10,7 @@ from collections import Counter
 from functools import partial
 
 from odradek.broker.admin.topics import free
-from odradek.broker.requests.checks.controller_only import require_controller
+from odradek.broker.requests.checks.access import require_controller
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.zk.session import SessionExpiredError

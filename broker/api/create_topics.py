@@ -16,8 +16,7 @@ from functools import partial
 
 from odradek.broker.admin.topics import free
 from odradek.broker.config.dynamic.view import Source
-from odradek.broker.requests.checks.access import may_create_topic
-from odradek.broker.requests.checks.controller_only import require_controller
+from odradek.broker.requests.checks.access import may_create_topic, require_controller
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType

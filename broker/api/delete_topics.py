@@ -13,7 +13,7 @@ from __future__ import annotations
 from functools import partial
 
 from odradek.broker.admin.topics import free
-from odradek.broker.requests.checks.controller_only import require_controller
+from odradek.broker.requests.checks.access import require_controller
 from odradek.broker.requests.checks.groups import topic_error
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation

@@ -10,10 +10,9 @@ instead of names (KIP-848).
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Mapping
+from typing import Any, Protocol, TypeVar
 
-from odradek.broker.api.topic_ids import fill_in_names
 from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
 from odradek.broker.coordinators.groups.offsets.service import FetchedOffset
 from odradek.broker.coordinators.groups.offsets.zookeeper import fetch_from_zookeeper
@@ -92,7 +91,7 @@ def _group(call: Call[OffsetFetchRequest], group: OffsetFetchRequestGroup) -> Of
     unknown: list[OffsetFetchRequestTopics] = []
     if (asked := group.topics) is not None:
         if by_id:
-            asked, unknown = fill_in_names(asked, snapshot.topic_names)
+            asked, unknown = _fill_in_names(asked, snapshot.topic_names)
         wanted = [TopicPartition(topic.name, index) for topic in asked for index in topic.partition_indexes]
     error, found = _fetch(call, group.group_id, wanted, group.member_id, group.member_epoch)
     topics = [
@@ -165,3 +164,21 @@ def _fields(index: int, fetched: FetchedOffset) -> dict[str, Any]:
         "metadata": fetched.value.metadata,
         "error_code": fetched.error,
     }
+
+
+class _Topic(Protocol):
+    name: str
+    topic_id: bytes
+
+
+T = TypeVar("T", bound=_Topic)
+
+
+def _fill_in_names(topics: Iterable[T], names: Mapping[bytes, str]) -> tuple[list[T], list[T]]:
+    """Set the name of each topic whose id is in `names`. Returns those topics, and the ones with an unknown id."""
+    known: list[T] = []
+    unknown: list[T] = []
+    for topic in topics:
+        topic.name = names.get(topic.topic_id, "")
+        (known if topic.name else unknown).append(topic)
+    return known, unknown

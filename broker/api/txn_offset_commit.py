@@ -12,8 +12,7 @@ from collections.abc import Callable
 
 from odradek.broker.coordinators.append_errors import Caller, told
 from odradek.broker.coordinators.batch_verification import Question
-from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
-from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata, TransactionalProducer
 from odradek.broker.coordinators.groups.offsets.commits import Offsets, Results
 from odradek.broker.coordinators.groups.presence import Sign
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC

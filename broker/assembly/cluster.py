@@ -1,29 +1,47 @@
-"""Builds a broker's ties to its cluster: the channel to the controller, its registration and its own controller."""
+"""Builds a broker's ties to its cluster: its features, its registration, its isolation, and the controller."""
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 
-from odradek.broker.assembly.settings import controller_config
+from odradek.broker.assembly.http import zookeeper_check
+from odradek.broker.assembly.settings import controller_config, supported_features
 from odradek.broker.assembly.stopping import Started
 from odradek.broker.cluster.controlled_shutdown import controlled_shutdown
 from odradek.broker.cluster.controller_channel import ControllerChannel, connector
-from odradek.broker.cluster.feature_listener import FeatureListener
+from odradek.broker.cluster.feature_listener import FeatureListener, IncompatibleFeaturesError
+from odradek.broker.cluster.features import Features
 from odradek.broker.cluster.metadata_cache import LiveBroker
 from odradek.broker.cluster.registration import register_when_free
-from odradek.broker.config.keys.unavailable import UnavailableError
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.config.keys.definition import UnavailableError
 from odradek.broker.coordinators.transactions.used_ids import skip_used_ids
+from odradek.broker.monitoring.http.health import Health
+from odradek.broker.replication.leader.isolation import PROBLEM, Surroundings
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.dispatcher import Dispatcher
+from odradek.broker.requests.gates.isolation import end_waits
+from odradek.broker.requests.registry import handlers_for
 from odradek.controller.channel import manager
 from odradek.controller.channel.manager import ChannelManager
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
+from odradek.controller.feature_levels import FEATURES, KAFKA4, TIERED_STORAGE
+from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.session import SessionHandler
-from odradek.controller.zk.znodes.payloads import BrokerInfo
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import BrokerInfo, FeatureZnode, PayloadError
 from odradek.log.management.manager import LogManager
+from odradek.network.server.socket_server import SocketServer
 from odradek.timer.scheduler import Scheduler
+
+logger = logging.getLogger("broker.assembly.features")
+
+_NEEDS = {KAFKA4: "inter.broker.protocol.version 3.9", TIERED_STORAGE: "remote.log.storage.system.enable=true"}
 
 
 def start_controller_channel(context: BrokerContext, started: Started) -> ControllerChannel:
@@ -111,3 +129,79 @@ def hand_over_leadership(
         together,
         _is_zookeeper_away=lambda: session.is_overdue,
     )
+
+
+def finalize_initial_features(config: KafkaConfig, zk: ZkClient) -> None:
+    """Apply `odradek.initial.features` if the cluster has no id yet.
+
+    Every broker calls this before it creates the id, so whichever starts first, all find the feature at their start.
+    """
+    wanted = [name for name in FEATURES if name in config["odradek.initial.features"]]
+    if not wanted or zk.cluster_id() is not None:
+        return
+    levels = {name: 1 for name in wanted if name in supported_features(config)}
+    if levels:
+        zk.create_feature(FeatureZnode(controller_config(config).feature_json_version, True, levels))
+    for name in wanted:
+        if name not in levels:
+            logger.warning("odradek.initial.features has no effect: %s needs %s", name, _NEEDS[name])
+
+
+def refuse_old_protocol(config: KafkaConfig, zk: ZkClient) -> None:
+    """Raises IncompatibleFeaturesError if the cluster has a feature and this broker is configured to lack it."""
+    if KAFKA4 in supported_features(config):
+        return
+    try:
+        found = zk.feature()
+    except PayloadError:
+        return  # counts as no features, as in the listener
+    for name in FEATURES:
+        if found is not None and name in found[0].features:
+            raise IncompatibleFeaturesError(
+                f"the cluster has the {name} feature, which needs {_NEEDS[KAFKA4]}; remove that setting"
+            )
+
+
+def apply_features(
+    broker: BrokerContext, dispatcher: Dispatcher, on_enabled: Callable[[], None], now: Features
+) -> None:
+    """Serve what the cluster's features allow.
+
+    `on_enabled` must make clients negotiate versions again. One that learned of transactions version 2 on a new
+    connection would otherwise send its transactional writes over an old one, in a version that adds no partitions.
+    """
+    is_new = now.has_kafka4 and not broker.features.has_kafka4
+    supported = {name: each["max_version"] for name, each in supported_features(broker.config, now.levels).items()}
+    dispatcher.serve(handlers_for(broker.config, has_kafka4=now.has_kafka4))
+    broker.features = replace(now, supported=supported)
+    for listener in broker.feature_listeners:
+        listener()
+    if is_new:
+        on_enabled()
+
+
+def watch_isolation(
+    context: BrokerContext, session: KazooSession, server: SocketServer, health: Health, started: Started
+) -> None:
+    """Call it before the server starts."""
+    manager, isolation = context.replica_manager, context.isolation
+    context.metrics.gauge("kafka.server", "ReplicaManager", "Isolated", lambda: float(isolation.is_isolated))
+    if not context.config.get_bool("odradek.isolation.detection.enable"):
+        return
+    session.register_session_handler(SessionHandler("isolation", lambda: isolation.note_expiry(context.broker_epoch)))
+    registration, is_connected = paths.broker_id(context.broker_id), zookeeper_check(session)
+    isolation.open(
+        Surroundings(
+            partitions=manager.partitions,
+            metadata=context.metadata_cache,
+            machine=[context.broker_id] if context.machine is None else context.machine.brokers,
+            probe=lambda confirm: session.probe(registration, confirm),
+            session_ms=lambda: session.timeout_ms,
+            heard_ns=lambda: session.heard_ns,
+            end_waits=partial(end_waits, context, lambda picks: server.close_unanswered(picks)),
+            timer=manager.delayed.fetch.timer,
+            clock=context.clock,
+        )
+    )
+    started.add("isolation", isolation.close)
+    health.add("ZooKeeper", lambda: PROBLEM if isolation.is_isolated else is_connected())

@@ -1,13 +1,9 @@
-"""Confirms with ZooKeeper, before records are deleted, that the configs which decided it are the current ones.
-
-Notifications cannot promise that: they arrive late, are removed after 15 minutes, and Kafka does not write one in the
-same transaction as its change.
-"""
+"""What the logs ask of their broker before they delete records or a stray partition directory."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Final
 
@@ -19,6 +15,7 @@ from odradek.controller.zk.session import ZkError
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import PayloadError, decode_config, decode_topic
 from odradek.log.config import LogConfig
+from odradek.log.recovery.strays import Assignment
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
 from odradek.timer.executor import Executor
@@ -26,15 +23,26 @@ from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.config.change_listener")
+_retention_logger = logging.getLogger("log.management.maintenance")
 
 _WAIT_MS: Final = 5_000
 _DECIDING_KEYS: Final = ("log.retention.", "log.cleanup.", "log.cleaner.")
 _NO_ANSWER: Final = "ZooKeeper does not respond"
 _CONFIRMED: Final = ""
 
+SWITCH: Final = "odradek.default.retention.enable"
+_BROKER_CHOICES: Final = ("log.retention.", "log.initial.task.delay.ms")
+_TOPIC_CHOICES: Final = "retention."
+
 
 class DeletionCheck:
-    """Thread-safe. `reload` is set once the broker follows its configs, and applies those of an entity again."""
+    """Confirms with ZooKeeper that the configs which decided a deletion are the current ones. Thread-safe.
+
+    Notifications cannot promise that: they arrive late, are removed after 15 minutes, and Kafka does not write one in
+    the same transaction as its change.
+
+    `reload` is set once the broker follows its configs, and applies those of an entity again.
+    """
 
     def __init__(
         self, zk: ZkClient, config: KafkaConfig, executor: Executor, scheduler: Scheduler, clock: Clock
@@ -100,3 +108,55 @@ class DeletionCheck:
 
 def _deciding(overrides: Mapping[str, str]) -> dict[str, str]:
     return {key: value for key, value in overrides.items() if key.startswith(_DECIDING_KEYS)}
+
+
+class DefaultRetention:
+    """Keeps the records that only the default retention time would delete, as the clusters of tests do.
+
+    Thread-safe. `overrides` gives the configs that are set for a topic.
+    """
+
+    def __init__(self, config: KafkaConfig, overrides: Callable[[str], Mapping[str, str]]) -> None:
+        self._config = config
+        self._overrides = overrides
+        self._logged: dict[tuple[str, bytes | None], object] = {}  # lock-free: `setdefault` is atomic
+
+    def spares(self, tp: TopicPartition, topic_id: bytes | None) -> bool:
+        """See `LogEnvironment.spares_expired`."""
+        if self._is_chosen(tp.topic):
+            return False
+        if self._logged.setdefault((tp.topic, topic_id), first := object()) is first:
+            _retention_logger.info(
+                "keeping records of topic %s that Kafka would delete, since they are older than the default retention "
+                "time; to have them deleted, set the topic's retention.ms or %s=true",
+                tp.topic, SWITCH,
+            )  # fmt: skip
+        return True
+
+    def _is_chosen(self, topic: str) -> bool:
+        config = self._config
+        given = (*config.originals, *config.dynamic_default, *config.dynamic_broker)
+        return any(name.startswith(_BROKER_CHOICES) for name in given) or any(
+            name.startswith(_TOPIC_CHOICES) for name in self._overrides(topic)
+        )
+
+
+def find_assignment(
+    zk: ZkClient, broker_id: int, topics: Iterable[str], tp: TopicPartition, topic_id: bytes | None
+) -> Assignment | None:
+    """Looks up in ZooKeeper whether a stray partition directory belongs to a replica of this broker.
+
+    None if the topic was deleted or recreated, or the partition was reassigned or will be replicated again from another
+    leader. `tp.topic` may be cut short.
+    """
+    names = [name for name in topics if name == tp.topic or (topic_id is not None and name.startswith(tp.topic))]
+    for name in sorted(names):
+        znode = zk.topic(name)
+        if znode is not None and topic_id in (None, znode.topic_id):
+            assigned = znode.assignment.get(tp.partition)
+            if assigned is not None and broker_id in assigned.replicas:
+                partition = TopicPartition(name, tp.partition)
+                state = zk.partition_states([partition]).get(partition)
+                if state is None or state.leader < 0 or broker_id in state.isr:
+                    return Assignment(partition, len(assigned.replicas))
+    return None

@@ -1,16 +1,22 @@
-"""Connects the reserves of the log directories with the replicas, the cleaner, ZooKeeper, the metrics and health."""
+"""Connects the reserves, the free space and the stalls of the log directories with the rest of the broker."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import partial
 
+from odradek.broker.assembly.bounded_reads import BoundedReads
+from odradek.broker.assembly.stopping import Started
 from odradek.broker.cluster.fullness import Fullness
 from odradek.broker.coordinators.groups.records import keys
 from odradek.broker.coordinators.transactions import records
 from odradek.broker.coordinators.transactions.state import TransactionState
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.monitoring.gauge_family import NO_VALUE
 from odradek.broker.monitoring.http.health import Health
+from odradek.broker.replication.health.stalls import StalledReplicas, add_gauges, release_brokers
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.gates.stalled_disks import StallGate
 from odradek.log.cleaner.early import EarlyCompaction
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.directory.reserves import Reserves
@@ -18,7 +24,14 @@ from odradek.log.management.manager import LogManager
 from odradek.log.management.preallocations import Preallocations
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import iter_records
+from odradek.network.server.socket_server import SocketServer
+from odradek.platform.disk import watched
+from odradek.platform.files import os
+from odradek.timer.executor import ThreadExecutor
 from odradek.timer.scheduler import Scheduler
+
+_WAIT_MS = 500
+_FIELDS = {"TotalBytes": "f_blocks", "UsableBytes": "f_bavail"}
 
 
 def keep_reserves(context: BrokerContext, scheduler: Scheduler, health: Health) -> None:
@@ -79,3 +92,45 @@ def _is_full(directory: LogDir) -> float:
 
 def _reserve(reserves: Reserves, path: str) -> float:
     return reserves.space(path).reserve
+
+
+def report_space(context: BrokerContext, started: Started, log_dirs: Iterable[str]) -> None:
+    """`LogDir.space` would count the scrape as a waiting client, for whose sake a directory can be stalled."""
+    for path in log_dirs:
+        reads = BoundedReads(ThreadExecutor("log-dir-space"), context.clock, _WAIT_MS)
+        started.add("space gauges", reads.shutdown)
+        for name, field in _FIELDS.items():
+            context.metrics.gauge(
+                "kafka.log", "LogManager", name, partial(_bytes, reads, path, field), logDirectory=path
+            )
+
+
+def _bytes(reads: BoundedReads, path: str, field: str) -> float:
+    space = reads.result_of(partial(_space, path))
+    return NO_VALUE if space is None else float(getattr(space, field) * space.f_frsize)
+
+
+def _space(path: str) -> os.statvfs_result | None:
+    try:
+        return watched(os.statvfs, path)
+    except OSError:
+        return None
+
+
+def watch_disks(context: BrokerContext, scheduler: Scheduler, server: SocketServer, health: Health) -> None:
+    """Call before the server starts. The log manager stops the watch."""
+    manager = context.replica_manager
+    disks, gate = manager.disks, StallGate(context)
+    add_gauges(context.metrics, [disks[path] for path in manager.log_manager.log_dirs])
+    context.metrics.gauge("kafka.log", "LogManager", "RequestsWaitingForLogDirectory", gate.__len__)
+    timeout_ms = context.config.get_int("odradek.disk.stall.timeout.ms")
+    if timeout_ms < 0:
+        return
+    assert manager.reporter is not None
+    stalled = StalledReplicas(manager.partitions, context.metadata_cache, manager.delayed, scheduler, manager.reporter)
+    disks.on_blocking, disks.on_change = gate.on_blocking, stalled.on_change
+    disks.watch(manager.log_manager.live_log_dirs, timeout_ms, context.workers)
+    disks.crews += [server.relieve, context.workers.relieve]
+    disks.listeners += [stalled.on_check, gate.on_check, partial(release_brokers, disks, server)]
+    health.add_warning("slow log directories", lambda: "; ".join(disks.troubles(are_stalled=False)) or None)
+    disks.start()

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys.definition import ConfigError
-from odradek.broker.config.keys.unavailable import UnavailableError
+from odradek.broker.config.keys.definition import ConfigError, UnavailableError
 from odradek.broker.monitoring.http.exposition import Exposition
 from odradek.broker.monitoring.http.health import Check, Health
 from odradek.broker.monitoring.http.inherited import inherited_listener

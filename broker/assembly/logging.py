@@ -10,7 +10,7 @@ from pathlib import Path
 
 from odradek.broker.config.dynamic.loggers import ROOT
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys.unavailable import UnavailableError
+from odradek.broker.config.keys.definition import UnavailableError
 from odradek.broker.monitoring.logging import log4j
 from odradek.broker.monitoring.logging.files import FileSettings, LogFiles
 from odradek.broker.monitoring.logging.formats import formatter

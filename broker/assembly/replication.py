@@ -29,8 +29,7 @@ from odradek.broker.replication.repair.compaction import removable_below
 from odradek.broker.replication.repair.peers import Peers
 from odradek.broker.replication.repair.repairs import Repairs
 from odradek.broker.replication.replica_manager import ReplicaManager
-from odradek.broker.replication.replica_traffic import ReplicaTraffic
-from odradek.broker.replication.throttle import ReplicationThrottles
+from odradek.broker.replication.throttle import ReplicationThrottles, ReplicaTraffic
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition

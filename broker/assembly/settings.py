@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from odradek.broker.config.cross_checks import parse_ip_overrides
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys.unavailable import UnavailableError
+from odradek.broker.config.keys.definition import UnavailableError
 from odradek.broker.config.listeners import Endpoint
 from odradek.broker.config.topic_config import topic_defaults
 from odradek.broker.security.listeners import ListenerSecurity

@@ -5,21 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from odradek.broker.assembly.default_retention import SWITCH, DefaultRetention
-from odradek.broker.assembly.deletion_checks import DeletionCheck
+from odradek.broker.assembly.deletion_checks import SWITCH, DefaultRetention, DeletionCheck, find_assignment
 from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.assembly.settings import cleaner_config, log_config, log_manager_settings, producer_state_config
 from odradek.broker.assembly.stopping import Started
-from odradek.broker.assembly.stray_assignment import find_assignment
 from odradek.broker.cluster.controller_channel import ControllerChannel
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.tiering import is_tiered, refuse_start, report_missing_store
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.requests.bounds import Bounds
-from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.context import BrokerContext, Storage
 from odradek.broker.requests.conversion_queue import ConversionQueue
-from odradek.broker.requests.fetch_session_cache import SessionCache
-from odradek.broker.requests.subsystems import Storage
+from odradek.broker.requests.fetch_session_cache import Bounds, SessionCache
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.conversion_process import IS_POSSIBLE
 from odradek.timer.executor import ThreadExecutor

@@ -14,9 +14,9 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from odradek.broker.cluster.encoded_topics import EncodedTopics
-from odradek.broker.cluster.tied_connections import TiedConnections
 from odradek.controller.zk.znodes.payloads import TopicZnode
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataRequest
 from odradek.network.protocol.replica_tags import Standing, carried
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -26,6 +26,33 @@ logger = logging.getLogger("broker.cluster.metadata_cache")
 
 NO_LEADER = -1
 LEADER_DURING_DELETE = -2
+
+_PROTOCOL_NAMES = {0: "PLAINTEXT", 1: "SSL", 2: "SASL_PLAINTEXT", 3: "SASL_SSL"}
+
+
+class TiedConnections:
+    """Thread-safe. No method waits for the network.
+
+    A lost machine resets no connection. Without this, a request would wait for its timeout before it went to the
+    successor.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._tied: list[tuple[Connection, Callable[[], bool]]] = []
+
+    def add(self, connection: Connection, is_wanted: Callable[[], bool]) -> None:
+        """Closes the connection as soon as the metadata makes `is_wanted` false, which it may have done already."""
+        with self._lock:
+            self._tied.append((connection, is_wanted))
+        self.review()
+
+    def review(self) -> None:
+        with self._lock:
+            self._tied = [(connection, is_wanted) for connection, is_wanted in self._tied if not connection.closed]
+            unwanted = [connection for connection, is_wanted in self._tied if not is_wanted()]
+        for connection in unwanted:
+            connection.close()
 
 
 class Node(NamedTuple):
@@ -308,9 +335,6 @@ def _live_broker(broker: object) -> LiveBroker:
     else:
         addresses = {"PLAINTEXT": (broker.v0_host, broker.v0_port)}  # type: ignore[attr-defined]
     return LiveBroker(broker.id, addresses, broker.rack or None)  # type: ignore[attr-defined]
-
-
-_PROTOCOL_NAMES = {0: "PLAINTEXT", 1: "SSL", 2: "SASL_PLAINTEXT", 3: "SASL_SSL"}
 
 
 def _states(request: UpdateMetadataRequest, version: int) -> Iterable[UpdateMetadataPartitionState]:

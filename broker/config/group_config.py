@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.config.honoured import NOT_HONOURED, Unkept
 from odradek.broker.config.kafka4 import check_available
+from odradek.broker.config.keys.broker import inherited
 from odradek.broker.config.keys.definition import ConfigError, ConfigKey, ConfigType, parse_value
-from odradek.broker.config.keys.inherited import inherited
 from odradek.broker.config.keys.share_group import SHARE_GROUP_KEYS, bounds
 
 if TYPE_CHECKING:

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import json
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from http import HTTPStatus
+from importlib.resources import files
+from importlib.resources.abc import Traversable
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Doorkeeper, Problem, check_post, is_https
 from odradek.broker.console.api import acls, brokers, consumers, groups, quotas, topics, transactions
 from odradek.broker.console.question import Question
 from odradek.broker.console.sessions import Failures, Session, Sessions, cookie_name, cookie_of, set_cookie
-from odradek.broker.console.static_files import StaticFiles
 from odradek.broker.console.words import problem_of
 from odradek.broker.monitoring.http.messages import JSON, HttpRequest, HttpResponse, text_response
 from odradek.client.errors import CommandError
@@ -31,6 +33,14 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.http.console.room")
+
+_TYPES = {
+    "html": "text/html; charset=utf-8",
+    "js": "text/javascript; charset=utf-8",
+    "css": "text/css; charset=utf-8",
+    "svg": "image/svg+xml",
+}
+_PAGE = "index.html"
 
 ROOT = "/console"
 _API = "/console/api/"
@@ -57,6 +67,34 @@ READERS: dict[str, Reader] = {
     "quotas": quotas.quotas,
 }
 """What is asked with GET."""
+
+
+class StaticFiles:
+    """By path below `/console/`; the empty path is the page."""
+
+    def __init__(self) -> None:
+        self._files: dict[str, tuple[bytes, str, str]] = {}
+        self._add(files("odradek.broker.console") / "static", "")
+
+    def _add(self, folder: Traversable, prefix: str) -> None:
+        for entry in folder.iterdir():
+            if entry.is_dir():
+                self._add(entry, f"{prefix}{entry.name}/")
+            elif (kind := _TYPES.get(entry.name.rpartition(".")[2])) is not None:
+                content = entry.read_bytes()
+                tag = f'"{hashlib.sha256(content).hexdigest()[:32]}"'
+                self._files[prefix + entry.name] = content, kind, tag
+
+    def answer(self, request: HttpRequest, path: str) -> HttpResponse | None:
+        """The file, or that the browser's copy is still right; None if there is no such file."""
+        found = self._files.get(path or _PAGE)
+        if found is None:
+            return None
+        content, kind, tag = found
+        headers = {**SAFE_HEADERS, "etag": tag, "cache-control": "no-cache"}
+        if request.headers.get("if-none-match") == tag:
+            return HttpResponse(HTTPStatus.NOT_MODIFIED, kind, b"", headers)
+        return HttpResponse(HTTPStatus.OK, kind, content, headers)
 
 
 class Console:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from struct import Struct
-from typing import Final, Protocol, runtime_checkable
+from typing import Final, Protocol, TypeVar, runtime_checkable
 
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, LOG_OVERHEAD, NO_LEADER_EPOCH, RecordBatch
 from odradek.log.records.checksum import crc32c
@@ -22,6 +22,8 @@ ALL_REPLICAS = -1
 _UNCHECKED: Final = Struct(">qiibI").pack  # the header up to and including the CRC
 _CHECKED: Final = Struct(">hiqqqhii").pack
 _UNCHECKED_LENGTH: Final = ATTRIBUTES_OFFSET - LOG_OVERHEAD
+
+T = TypeVar("T")
 
 
 @runtime_checkable
@@ -80,3 +82,18 @@ def plain_batch(records: bytes, count: int, now_ms: int, sequence: int, codec: i
     checked = _CHECKED(codec, count - 1, now_ms, now_ms, -1, -1, sequence, count)
     checked += compress(codec, records) if codec else records
     return _UNCHECKED(0, _UNCHECKED_LENGTH + len(checked), NO_LEADER_EPOCH, 2, crc32c(checked)) + checked
+
+
+def in_batches(items: Iterable[T], size_of: Callable[[T], int], limit: int) -> Iterator[list[T]]:
+    """Consecutive items whose sizes add up to `limit` at most. A larger item is a batch of its own."""
+    batch: list[T] = []
+    room = limit
+    for item in items:
+        size = size_of(item)
+        if batch and size > room:
+            yield batch
+            batch, room = [], limit
+        batch.append(item)
+        room -= size
+    if batch:
+        yield batch

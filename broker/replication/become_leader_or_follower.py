@@ -19,7 +19,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER
-from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.health import only_copies
 from odradek.broker.replication.health.reports import add_reports, reports_of
 from odradek.broker.replication.leader.isr_changes import release_eligible

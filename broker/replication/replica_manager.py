@@ -38,10 +38,10 @@ from odradek.broker.replication.repair.peers import Peers
 from odradek.broker.replication.repair.repairs import Repairs
 from odradek.broker.replication.replica import events
 from odradek.broker.replication.replica.remote_tier import RemoteTier
-from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import (
     DeleteRecordsResult,
 )
+from odradek.broker.replication.throttle import ReplicaTraffic
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback

@@ -2,11 +2,15 @@
 
 `BrokerServer` sets the foundations below and then adds the subsystems, in start-up order. Handlers run only after
 request processing is enabled, when every field is set.
+
+A subsystem is the frozen group of components that one function of `assembly` returns. `BrokerContext` inherits their
+fields, so that a handler reaches any component in one attribute access.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.cluster.features import Features
@@ -16,20 +20,38 @@ from odradek.broker.requests.conversion_queue import ConversionQueue, RunConvers
 from odradek.broker.requests.hold_purgatory import Holds
 from odradek.broker.requests.read_ahead import ReadAhead
 from odradek.broker.requests.start_gate import StartGate
-from odradek.broker.requests.subsystems import Administration, Authorization, Coordinators, Shares, Storage
 from odradek.broker.security.revocations import Revocations
 from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.timer.worker import Workers
 
 if TYPE_CHECKING:
+    from odradek.broker.admin.auto_topic_creation import AutoTopicCreation
+    from odradek.broker.admin.configs import ConfigAdmin
+    from odradek.broker.admin.topics import TopicAdmin
     from odradek.broker.cluster.loopback_hint import LoopbackHint
     from odradek.broker.cluster.metadata_cache import MetadataCache
+    from odradek.broker.config.dynamic.view import ConfigView
     from odradek.broker.config.kafka_config import KafkaConfig
+    from odradek.broker.config.share_settings import ShareGroupSettings
+    from odradek.broker.coordinators.groups.coordinator import GroupCoordinator
+    from odradek.broker.coordinators.share.coordinator import ShareCoordinator
+    from odradek.broker.coordinators.share.persister import Persister
+    from odradek.broker.coordinators.transactions.coordinator import TransactionCoordinator
+    from odradek.broker.coordinators.transactions.partition_adder import PartitionAdder
+    from odradek.broker.coordinators.transactions.producer_ids import ProducerIdManager
+    from odradek.broker.coordinators.transactions.verifier import TransactionVerifier
     from odradek.broker.monitoring.metrics import MetricsRegistry
     from odradek.broker.monitoring.telemetry.receiver import ClientTelemetry
     from odradek.broker.quotas.manager import Quotas
+    from odradek.broker.replication.become_leader_or_follower import RoleChanges
+    from odradek.broker.replication.replica_manager import ReplicaManager
+    from odradek.broker.requests.fetch_session_cache import Bounds
+    from odradek.broker.security.acl.authorizer import AclAuthorizer
+    from odradek.broker.security.authorization import Authorizer
     from odradek.broker.security.delegation_tokens import TokenManager
     from odradek.broker.security.peers import PeerSecurity
+    from odradek.broker.share_partitions.dead_letters.letters import DeadLetterQueue
+    from odradek.broker.share_partitions.manager import SharePartitions
     from odradek.broker.tiering.shared import Tiering
     from odradek.controller.controller import Controller
     from odradek.controller.topics.admin import AdminZkClient
@@ -39,6 +61,46 @@ if TYPE_CHECKING:
     from odradek.timer.chance import Chance
     from odradek.timer.clock import Clock
     from odradek.timer.news import News
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Storage:
+    replica_manager: ReplicaManager
+    role_changes: RoleChanges
+    fetch_bounds: Bounds
+    fetch_max_bytes: int
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Administration:
+    topic_admin: TopicAdmin
+    auto_topic_creation: AutoTopicCreation
+    config_admin: ConfigAdmin
+    config_view: ConfigView
+    share_settings: ShareGroupSettings
+    producer_ids: ProducerIdManager
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Shares:
+    share_partitions: Callable[[], SharePartitions]
+    share_coordinator: ShareCoordinator
+    share_persister: Persister
+    dead_letters: DeadLetterQueue
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Coordinators:
+    group_coordinator: GroupCoordinator
+    txn_coordinator: TransactionCoordinator
+    transaction_verifier: TransactionVerifier
+    partition_adder: PartitionAdder
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Authorization:
+    authorizer: Authorizer
+    acls: AclAuthorizer | None
 
 
 class CoordinatorHooks(Protocol):

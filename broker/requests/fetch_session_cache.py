@@ -10,7 +10,7 @@ import threading
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from odradek.timer.chance import Chance
 from odradek.timer.clock import Clock
@@ -22,6 +22,9 @@ FINAL_EPOCH = -1
 NUM_SHARDS = 8
 EVICTION_MS = 120_000
 _MAX_INT = 2**31 - 1
+
+MAX_SUBSCRIPTIONS: Final = 100_000
+"""All connections of a broker keep this many, at almost 1 KB each."""
 
 
 def next_epoch(epoch: int) -> int:
@@ -157,3 +160,31 @@ class SessionCache(Generic[S]):
         if victim is not None:
             victim.close()
         return session_id
+
+
+class Bounds:
+    """Sessions have the slots of their cache. The readers of connections share `MAX_SUBSCRIPTIONS`."""
+
+    def __init__(self, sessions: SessionCache[Any]) -> None:
+        self.sessions = sessions
+        self.subscriptions = 0
+        self._sizes: dict[object, int] = {}
+        self._lock = threading.Lock()
+
+    def size_of(self, session_id: int) -> int:
+        """The partitions that a session's next fetch has to look at, beside those that it names."""
+        session = self.sessions.get(session_id)
+        return 0 if session is None else session.cost
+
+    def resize(self, reader: object, size: int) -> bool:
+        """A connection's reader wants to keep this many. Returns False, and changes nothing, if there is no room."""
+        with self._lock:
+            growth = size - self._sizes.get(reader, 0)
+            if growth > 0 and self.subscriptions + growth > MAX_SUBSCRIPTIONS:
+                return False
+            self.subscriptions += growth
+            if size:
+                self._sizes[reader] = size
+            else:
+                self._sizes.pop(reader, None)
+            return True

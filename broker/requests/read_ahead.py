@@ -1,7 +1,7 @@
 """Decides how far a connection is read past a write that only waits for its replicas.
 
-The order of requests and responses is kept in `network/server/connections/flow.py`. At a bound the write is simply not passed, so
-its connection waits for the response, as it does in Kafka.
+The order of requests and responses is kept in `network/server/connections/flow.py`. At a bound the write is simply not
+passed, so its connection waits for the response, as it does in Kafka.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """What stands between a listener's sockets and its requests, by its security protocol.
 
-Below the framing a transport (`network/server/connections/transport.py`): the socket itself, or TLS. Above it an authenticator
-(`network/server/connections/authenticator.py`): none, or SASL. Both are made for each connection by a factory of the listener.
+Below the framing a transport (`network/server/connections/transport.py`): the socket itself, or TLS. Above it an
+authenticator (`network/server/connections/authenticator.py`): none, or SASL. Both are made for each connection by a
+factory of the listener.
 """
 
 from __future__ import annotations
@@ -19,8 +20,10 @@ from odradek.broker.config.listener_values import Levels, ListenerValues
 from odradek.broker.config.listeners import TLS_PROTOCOLS
 from odradek.broker.security.principal_mapping import NoMatchingRule, PrincipalMapper
 from odradek.broker.security.sasl.jaas_sources import java_property
+from odradek.network.server.config import ListenerConfig
 from odradek.network.server.connections.tls_transport import HandshakeFailed, TlsTransport
 from odradek.network.server.connections.transport import PlaintextTransport, Transport, TransportFactory
+from odradek.network.server.reactor.acceptor import bind
 from odradek.network.tls.certificates import distinguished_name, not_after, subject
 from odradek.network.tls.settings import TlsSettings, check_replaceable, is_current, read_settings
 from odradek.network.tls.stores import TlsConfigError
@@ -161,3 +164,21 @@ class ListenerSecurity:
                 logger.exception(
                     "cannot apply the new TLS settings of listener %s, keeping the previous ones", listener.listener
                 )
+
+
+class ListenerTrial:
+    """Its keys can be read, its logins are there, its port can be had. Nothing of it stays, so the port may be taken by
+    somebody else before the listener is added: that is then an error in the log."""
+
+    def __init__(self, security: ListenerSecurity) -> None:
+        self._security = security
+
+    def __call__(self, endpoint: Endpoint, proposed: Levels, with_port: bool) -> None:
+        """Raises `ConfigError`. Without `with_port` the port is not tried: it may be this broker's still."""
+        self._security.check(endpoint, proposed)
+        if with_port:
+            listener = ListenerConfig(endpoint.listener_name, endpoint.host, endpoint.port, endpoint.security_protocol)
+            try:
+                bind(listener, backlog=1, receive_buffer_bytes=-1).close()
+            except (OSError, UnicodeError) as error:
+                raise ConfigError(str(error)) from None

@@ -15,27 +15,27 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from odradek.broker.assembly.administration import follow_configs, start_administration
+from odradek.broker.api import import_handlers
+from odradek.broker.assembly.administration import follow_configs, make_zk_admin, start_administration
 from odradek.broker.assembly.cluster import (
+    apply_features,
+    finalize_initial_features,
     hand_over_leadership,
     keep_producer_ids_new,
     make_controller,
+    refuse_old_protocol,
     register,
     start_controller_channel,
+    watch_isolation,
 )
 from odradek.broker.assembly.coordinators.group_lag import GroupLagSampler
 from odradek.broker.assembly.coordinators.start import start_coordinators, start_shares
-from odradek.broker.assembly.disks import keep_reserves
-from odradek.broker.assembly.features import apply_features, finalize_initial_features, refuse_old_protocol
-from odradek.broker.assembly.handlers import import_handlers
-from odradek.broker.assembly.holds import start_holds
+from odradek.broker.assembly.disks import keep_reserves, report_space, watch_disks
 from odradek.broker.assembly.http import log_dirs_check, metadata_check, start_http, workers_check, zookeeper_check
 from odradek.broker.assembly.inline_apis import inline_rule
-from odradek.broker.assembly.isolation import watch_isolation
-from odradek.broker.assembly.security import secure_listeners, start_authorization
+from odradek.broker.assembly.purgatories import start_holds
+from odradek.broker.assembly.security import make_tokens, secure_listeners, start_authorization
 from odradek.broker.assembly.settings import broker_info, controller_config, socket_server_config
-from odradek.broker.assembly.space_gauges import report_space
-from odradek.broker.assembly.stalls import watch_disks
 from odradek.broker.assembly.stopping import Started, stop_quietly
 from odradek.broker.assembly.storage import (
     check_deletions,
@@ -45,14 +45,11 @@ from odradek.broker.assembly.storage import (
     stop_log_manager,
 )
 from odradek.broker.assembly.telemetry import make_telemetry
-from odradek.broker.assembly.tokens import make_tokens
-from odradek.broker.assembly.topics import make_zk_admin
-from odradek.broker.cluster.broker_ids import checked_id, generated_id
 from odradek.broker.cluster.feature_listener import FeatureListener
 from odradek.broker.cluster.features import Features
 from odradek.broker.cluster.loopback_hint import LoopbackHint
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.broker.cluster.registration import broker_id_on_disk
+from odradek.broker.cluster.registration import broker_id_on_disk, checked_id, generated_id
 from odradek.broker.cluster.stored_topics import StoredTopics
 from odradek.broker.config.dynamic.change_listener import DynamicBrokerConfig
 from odradek.broker.config.dynamic.stored_passwords import StoredPasswords

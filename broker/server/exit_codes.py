@@ -12,8 +12,7 @@ from pathlib import Path
 
 from odradek.broker.cluster.feature_listener import IncompatibleFeaturesError
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys.definition import ConfigError
-from odradek.broker.config.keys.unavailable import UnavailableError
+from odradek.broker.config.keys.definition import ConfigError, UnavailableError
 from odradek.log.directory.identity import BrokenLinkError, LogDirLayoutError
 from odradek.log.errors import InconsistentMetadataError, LogError, StorageError
 from odradek.network.addresses import ForbiddenPortError

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from odradek.broker.assembly.features import finalize_initial_features
+from odradek.broker.assembly.cluster import finalize_initial_features
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.monitoring.logging.formats import JsonFormatter, TextFormatter
 from odradek.broker.server.broker_server import BrokerServer

@@ -43,7 +43,7 @@ def _serve() -> int:
         write_files(plan)
         health.report(plan.layout.status, SystemClock(), "the broker is starting")
         os.environ.update(plan.exports)
-        from odradek.broker.assembly.handlers import import_handlers
+        from odradek.broker.api import import_handlers
         from odradek.container.service import Service
 
         import_handlers()

@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
 
-from odradek.broker.cluster.broker_ids import checked_id, generated_id
+from odradek.broker.cluster.registration import checked_id, generated_id
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes.brokers import MAX_BROKER_ID

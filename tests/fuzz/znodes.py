@@ -9,7 +9,7 @@ from typing import Any
 
 from odradek.broker.security.acl.bindings import decode_entries
 from odradek.broker.security.acl.store import read_extended_notification, read_literal_notification
-from odradek.broker.security.token import decode as decode_token
+from odradek.broker.security.delegation_tokens import decode as decode_token
 from odradek.controller.zk.znodes import payloads
 from odradek.network.sasl.scram_credential import ScramCredential
 

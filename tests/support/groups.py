@@ -13,11 +13,10 @@ from odradek.broker.coordinators.groups.classic.requests import (
     SyncRequest,
     SyncResult,
 )
-from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.coordinators.groups.coordinator import GroupCoordinator, Surroundings
-from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata, TransactionalProducer
 from odradek.broker.coordinators.groups.offsets.commits import Results
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode

@@ -1,7 +1,7 @@
 """One group's offsets in a cluster whose topics come and go, with a coordinator that can restart."""
 
-from odradek.broker.coordinators.groups.committer import TransactionalProducer
 from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig
+from odradek.broker.coordinators.groups.group_offsets import TransactionalProducer
 from odradek.broker.coordinators.groups.offsets.topic_ids import RegisteredTopic
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records

@@ -1,6 +1,6 @@
 """Tests take their API versions from the table of APIs, so that a new version cannot escape them."""
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API, ApiKey
 

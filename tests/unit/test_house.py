@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 
 import pytest
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API
 from tests.support.house import ROOT, Module, calls, circles, entries, long_functions, parse, private_imports, product

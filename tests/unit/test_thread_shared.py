@@ -24,7 +24,7 @@ import pytest
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.replication.availability import Availability
-from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.replica.machine import Replica

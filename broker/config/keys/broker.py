@@ -6,6 +6,9 @@ which one thread runs Python at a time.
 
 from __future__ import annotations
 
+from dataclasses import replace
+from typing import Any
+
 from odradek.broker.config.keys.definition import (
     ConfigKey,
     ConfigType,
@@ -27,6 +30,9 @@ from odradek.broker.config.keys.versions import resolve_version
 BOOLEAN, STRING, INT, SHORT, LONG, DOUBLE, LIST, CLASS, PASSWORD = ConfigType
 LOW, MEDIUM, HIGH = Importance
 PER_BROKER, CLUSTER_WIDE, DYNAMIC_ONLY = UpdateMode.PER_BROKER, UpdateMode.CLUSTER_WIDE, UpdateMode.DYNAMIC_ONLY
+
+# A family of synonyms: the first one that is set decides. The number is what one unit of the member is in units of
+# the first.
 
 
 def _version(name: str, value: object) -> None:
@@ -496,8 +502,6 @@ _KEYS = (
 
 BROKER_KEYS: dict[str, ConfigKey] = {key.name: key for key in _KEYS}
 
-# A family of synonyms: the first one that is set decides. The number is what one unit of the member is in units of
-# the first.
 SYNONYMS: dict[str, tuple[tuple[str, int], ...]] = {
     "log.retention.ms": (
         ("log.retention.ms", 1),
@@ -509,6 +513,10 @@ SYNONYMS: dict[str, tuple[tuple[str, int], ...]] = {
     "log.flush.interval.ms": (("log.flush.interval.ms", 1), ("log.flush.scheduler.interval.ms", 1)),
 }
 
+INDEX_CACHE = "remote.log.index.file.cache.total.size.bytes"
+INDEX_CACHE_BYTES = 32 << 20
+"""In place of Kafka's default of 1 GiB, which is meant for files."""
+
 
 def synonyms_of(name: str) -> tuple[str, ...]:
     """The names that may supply the value of `name`, in order of precedence."""
@@ -519,6 +527,8 @@ def synonyms_of(name: str) -> tuple[str, ...]:
     return (name,)
 
 
-INDEX_CACHE = "remote.log.index.file.cache.total.size.bytes"
-INDEX_CACHE_BYTES = 32 << 20
-"""In place of Kafka's default of 1 GiB, which is meant for files."""
+def inherited(name: str, broker_key: str, **differences: Any) -> ConfigKey:
+    """A key with the type, default and rule of `broker_key`, except for the fields in `differences`."""
+    source = BROKER_KEYS[broker_key]
+    key = ConfigKey(name, source.type, source.default, Importance.MEDIUM, rule=source.rule, broker_key=broker_key)
+    return replace(key, **differences)

@@ -13,6 +13,9 @@ from odradek.log.java_values import double_text, parse_double, parse_integer, tr
 
 Rule = Callable[[str, Any], None]
 
+_COMMA = re.compile(r"\s*,\s*", re.ASCII)
+_REPLICA = re.compile(r"\d+:\d+", re.ASCII)
+
 
 class ConfigError(ValueError):
     """A configuration that cannot be used; the text names the key and what is wrong."""
@@ -72,8 +75,6 @@ class ConfigKey:
         return self.type is ConfigType.PASSWORD
 
 
-_COMMA = re.compile(r"\s*,\s*", re.ASCII)
-_REPLICA = re.compile(r"\d+:\d+", re.ASCII)
 _RANGES = {
     ConfigType.SHORT: (-(2**15), 2**15 - 1),
     ConfigType.INT: (-(2**31), 2**31 - 1),
@@ -219,3 +220,7 @@ def throttled_replicas(name: str, value: Any) -> None:
             "[partitionId]:[brokerId],[partitionId]:[brokerId],..."
         )
         raise invalid(name, f"[{', '.join(items)}]", reason)
+
+
+class UnavailableError(ConfigError):
+    """A setting names a port, server or disk that cannot be used now, but may be later."""

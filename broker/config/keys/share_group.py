@@ -6,8 +6,8 @@ import re
 from dataclasses import replace
 from typing import NamedTuple
 
+from odradek.broker.config.keys.broker import inherited
 from odradek.broker.config.keys.definition import ConfigKey, ConfigType, Importance, at_least, invalid
-from odradek.broker.config.keys.inherited import inherited
 
 _DURATION = re.compile(r"by_duration:P(?=.)(?:(\d+)D)?(?:T(?=.)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d{0,9})?)S)?)?", re.I)
 _UNITS_MS = (86_400_000, 3_600_000, 60_000, 1_000)

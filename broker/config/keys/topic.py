@@ -3,8 +3,8 @@ default."""
 
 from __future__ import annotations
 
+from odradek.broker.config.keys.broker import inherited
 from odradek.broker.config.keys.definition import ConfigKey, ConfigType, Importance, at_least, throttled_replicas
-from odradek.broker.config.keys.inherited import inherited
 
 BOOLEAN, STRING, INT, SHORT, LONG, DOUBLE, LIST, CLASS, PASSWORD = ConfigType
 MEDIUM, LOW = Importance.MEDIUM, Importance.LOW

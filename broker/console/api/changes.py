@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
-from odradek.broker.console.api.internal import refuse_internal
 from odradek.broker.console.api.resets import reset_offsets
-from odradek.broker.console.api.topics import visible_topic
+from odradek.broker.console.api.topics import refuse_internal, visible_topic
 from odradek.broker.console.question import Question, cluster_refused, outcome_unknown, refused
 from odradek.broker.console.words import told
 from odradek.client.admin.configs import alter_configs

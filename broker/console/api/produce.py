@@ -10,8 +10,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import Problem
-from odradek.broker.console.api.internal import refuse_internal
-from odradek.broker.console.api.topics import visible_topic
+from odradek.broker.console.api.topics import refuse_internal, visible_topic
 from odradek.broker.console.question import Question, cluster_refused, outcome_unknown, refused
 from odradek.broker.console.words import told
 from odradek.broker.monitoring.http.server import MAX_BODY_BYTES

@@ -8,17 +8,25 @@ from typing import Any
 from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.configs import configs
-from odradek.broker.console.api.internal import LOSSES
 from odradek.broker.console.api.transactions import lasting
-from odradek.broker.console.question import Question
+from odradek.broker.console.question import Question, cluster_refused
 from odradek.broker.console.reading import EARLIEST, LATEST, log_dirs, offsets, replica_sizes
 from odradek.client.admin.damage import damage_lines, damaged
 from odradek.client.admin.election_waits import summary, waits
 from odradek.client.admin.tier_sizes import tier_sizes
+from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
 from odradek.network.protocol.errors import ErrorCode
+
+LOSSES = {
+    OFFSETS_TOPIC: "Every consumer group loses its committed offsets.",
+    TRANSACTION_TOPIC: "The state of every transaction is lost, and open ones block their partitions.",
+    SHARE_TOPIC: "Every share group loses its delivery state.",
+    "_schemas": "The schema registry loses every schema, and records that were written with one cannot be decoded.",
+}
+"""What goes with the records of each. Brokers do not report the registry's topic as internal."""
 
 
 def topics(client: ClusterClient, _question: Question) -> Any:
@@ -143,3 +151,9 @@ def topic(client: ClusterClient, question: Question) -> Any:
         "silent": silent,
         "configs": configs(client, TOPIC_RESOURCE, name),
     }
+
+
+def refuse_internal(topic: str, action: str) -> None:
+    """Raises `Problem` for an internal topic."""
+    if topic in LOSSES:
+        raise cluster_refused(f"{topic} is an internal topic, which the console does not {action}.")

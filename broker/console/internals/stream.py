@@ -13,14 +13,16 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Problem
-from odradek.broker.console.internals.rights import may_look_inside
 from odradek.broker.console.question import Question
 from odradek.broker.monitoring.http.messages import JSON, HttpRequest, HttpResponse
+from odradek.client.admin.permissions import DESCRIBE
+from odradek.network.protocol.messages.describe_cluster import DescribeClusterRequest
 
 if TYPE_CHECKING:
     from odradek.broker.console.internals.sampling import Sampler
     from odradek.broker.console.room import Console
     from odradek.broker.console.sessions import Session
+    from odradek.network.client.cluster_client import ClusterClient
     from odradek.timer.clock import Clock
 
 EVENT_STREAM = "text/event-stream; charset=utf-8"
@@ -72,7 +74,7 @@ class Internals:
             return session
         now = self._clock.monotonic_ms()
         if session.internals is None or now - session.internals[1] > RIGHTS_MS:
-            answer = json.loads(await self._console.ask(session, may_look_inside, Question({})))
+            answer = json.loads(await self._console.ask(session, _may_look_inside, Question({})))
             session.internals = bool(answer["internals"]), now
         if not session.internals[0]:
             text = "Viewing a broker's internals requires Describe on the cluster, because they name all topics."
@@ -103,3 +105,10 @@ class Internals:
                 made: dict[str, Any] = await sampler.sample()
                 self._last = json.dumps(made, separators=(",", ":")).encode(), now
             return self._last[0]
+
+
+def _may_look_inside(client: ClusterClient, _question: Question) -> Any:
+    """Whether the user has `Describe` on the cluster, without which sizes of replicas are not told either (KIP-430)."""
+    answer = client.call_any(DescribeClusterRequest(include_cluster_authorized_operations=True))
+    # If the operations are withheld, only the sign bit is set.
+    return {"internals": bool(answer.cluster_authorized_operations >> DESCRIBE & 1)}

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.reading import BROKER_TIMEOUT_MS
 from odradek.broker.console.records.budget import give_way
-from odradek.broker.console.records.outcomes import Outcomes
 from odradek.client.fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
 from odradek.client.offsets import maybe_remote
 from odradek.log.errors import LogError
+from odradek.log.records.record import ControlType, iter_records, parse_end_txn_marker
 from odradek.log.records.visibility import with_visibility
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError
@@ -23,10 +23,51 @@ if TYPE_CHECKING:
     from odradek.log.records.old_formats import LegacyBatch
     from odradek.network.client.cluster_client import ClusterClient
 
+COMMITTED, ABORTED, _PENDING = "committed", "aborted", "pending"
+_MARKER_BYTES = 1024
+
 READ_COMMITTED = 1
 PARTITION_BYTES = 256 * 1024
 RESPONSE_BYTES = 4 * 1024 * 1024
 _BATCHES_A_TURN = 64
+
+
+class Outcomes:
+    """The transactional batches of one partition, identified by their last offsets.
+
+    A read_uncommitted response does not list aborted transactions. It may contain their markers; a read_committed
+    response for the same offsets decides the rest, up to the last stable offset.
+    """
+
+    def __init__(self) -> None:
+        self._by_batch: dict[int, str] = {}
+        self._batch_of: dict[int, int] = {}
+        self._unmarked: dict[int, list[int]] = {}
+
+    @property
+    def has_pending(self) -> bool:
+        return _PENDING in self._by_batch.values()
+
+    def of(self, offset: int) -> str | None:
+        """The outcome for a record; None if it was not written in a transaction."""
+        batch = self._batch_of.get(offset)
+        return None if batch is None else self._by_batch[batch]
+
+    def add(self, batch: RecordBatch | LegacyBatch, offsets: Iterable[int]) -> None:
+        """Take the next batch of the log, with the offsets of its records. Raises `LogError` for a corrupt marker."""
+        if batch.is_control:
+            for marker in filter(None, map(parse_end_txn_marker, iter_records(batch, _MARKER_BYTES))):
+                outcome = COMMITTED if marker.control_type is ControlType.COMMIT else ABORTED
+                self._by_batch |= dict.fromkeys(self._unmarked.pop(batch.producer_id, ()), outcome)
+        elif batch.is_transactional:
+            self._by_batch[batch.last_offset] = _PENDING
+            self._batch_of |= dict.fromkeys(offsets, batch.last_offset)
+            self._unmarked.setdefault(batch.producer_id, []).append(batch.last_offset)
+
+    def decide(self, batch: RecordBatch | LegacyBatch, is_visible: bool) -> None:
+        """Take a batch of a read_committed response."""
+        if batch.last_offset in self._by_batch:
+            self._by_batch[batch.last_offset] = COMMITTED if is_visible else ABORTED
 
 
 @dataclass(slots=True)

@@ -38,8 +38,7 @@ from odradek.broker.coordinators.groups.consumer.migration import Migration
 from odradek.broker.coordinators.groups.departures import Departures
 from odradek.broker.coordinators.groups.group import GroupBase, GroupKeeper, GroupType, OffsetsGroupKeeper
 from odradek.broker.coordinators.groups.lanes import Lanes
-from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
-from odradek.broker.coordinators.groups.meters import GroupMeters
+from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager, GroupMeters
 from odradek.broker.coordinators.groups.offsets.commits import IsLater, OffsetCommits
 from odradek.broker.coordinators.groups.offsets.removal import OffsetRemoval
 from odradek.broker.coordinators.groups.offsets.service import OffsetService

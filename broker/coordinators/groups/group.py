@@ -7,8 +7,7 @@ from collections.abc import Iterable
 from enum import Enum
 from typing import ClassVar, NamedTuple, Protocol, Self, TypeVar
 
-from odradek.broker.coordinators.groups.committer import Committer
-from odradek.broker.coordinators.groups.group_offsets import GroupOffsets
+from odradek.broker.coordinators.groups.group_offsets import Committer, GroupOffsets
 from odradek.broker.coordinators.groups.presence import Presence
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode

@@ -8,18 +8,22 @@ from __future__ import annotations
 
 import logging
 from array import array
-from collections.abc import Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
 from itertools import count, islice
-from typing import cast
+from typing import NamedTuple, cast
 
 from odradek.broker.coordinators.coordinator_log import Batch
+from odradek.broker.coordinators.groups.assignment.update import E, GroupChange
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
+from odradek.broker.coordinators.groups.consumer import changes as consumer_changes
+from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.group import Group, GroupBase
 from odradek.broker.coordinators.groups.group_offsets import CommittedOffset, GroupOffsets
-from odradek.broker.coordinators.groups.group_types import STORED_TYPES, LiveRecord
 from odradek.broker.coordinators.groups.records import keys, values
+from odradek.broker.coordinators.groups.share import changes as share_changes
+from odradek.broker.coordinators.groups.share.group import ShareGroup
 from odradek.broker.coordinators.stored_records import scans_of
 from odradek.log.records.batch import CONTROL_MASK, TRANSACTIONAL_MASK
 from odradek.log.records.record import ControlType, control_type_of
@@ -32,12 +36,76 @@ from odradek.timer.pacing import paced
 
 logger = logging.getLogger("broker.groups.records.loader")
 
+Loaded = Iterator[tuple[int, Group]]
+"""Groups, each with the offset of the record that says that it exists."""
+
 # Keys by the version in front of them.
 _OFFSET_KEY = keys.OFFSET.to_bytes(2, "big")
 _OFFSET_KEYS = frozenset(version.to_bytes(2, "big") for version in keys.OFFSET_VERSIONS)
 _RUN_SCANS = 128
 """About 32 MB of records."""
 _control_type = lru_cache(maxsize=8)(control_type_of)
+
+# Key and last value: offset (of offset keys that of the batch) and undecoded value (None: removed).
+_Values = dict[bytes, tuple[int, bytes | None]]
+# The offsets of the batch and of the record, and the value.
+_Written = dict[bytes, tuple[int, int, bytes | None]]
+
+
+class LiveRecord(NamedTuple):
+    """The last record of a key, unless that is a tombstone."""
+
+    offset: int
+    key: bytes
+    value: bytes
+
+
+class StoredType(NamedTuple):
+    """How one type of group is stored. `load` raises ProtocolError."""
+
+    key_versions: Collection[int]
+    load: Callable[[Iterable[LiveRecord], Clock], Loaded]
+
+
+def _load_classic(records: Iterable[LiveRecord], clock: Clock) -> Loaded:
+    for offset, key, value in records:
+        yield offset, values.decode_group_value(keys.decode_classic_group(key), value, clock)
+
+
+def _load_consumer(records: Iterable[LiveRecord], clock: Clock) -> Loaded:
+    for offset, group in _replay(records, ConsumerGroup, consumer_changes.decode, keys.EPOCH):
+        group.forget_strangers()
+        yield offset, group
+
+
+def _load_share(records: Iterable[LiveRecord], clock: Clock) -> Loaded:
+    return _replay(records, ShareGroup, share_changes.decode, keys.SHARE_EPOCH)
+
+
+def _replay(
+    records: Iterable[LiveRecord],
+    make: Callable[[str], E],
+    decode: Callable[[int, str, bytes], GroupChange[E]],
+    epoch_version: int,
+) -> Iterator[tuple[int, E]]:
+    """Records of a group without an epoch are the remains of one that was deleted."""
+    epochs: dict[str, int] = {}
+    made: dict[str, E] = {}
+    for offset, key, value in records:
+        version, group_id, second = keys.decode_consumer(key)
+        if group_id not in made:
+            made[group_id] = make(group_id)
+        decode(version, second, value).apply(made[group_id])
+        if version == epoch_version:
+            epochs[group_id] = offset
+    return ((offset, made[group_id]) for group_id, offset in epochs.items())
+
+
+_STORED_TYPES = (
+    StoredType(keys.CONSUMER_VERSIONS, _load_consumer),
+    StoredType((keys.CLASSIC_GROUP,), _load_classic),
+    StoredType(share_changes.KEY_VERSIONS, _load_share),
+)
 
 
 @dataclass(slots=True)
@@ -46,12 +114,6 @@ class LoadedGroups:
 
     groups: dict[str, Group] = field(default_factory=dict)
     records: int = 0
-
-
-# Key and last value: offset (of offset keys that of the batch) and undecoded value (None: removed).
-_Values = dict[bytes, tuple[int, bytes | None]]
-# The offsets of the batch and of the record, and the value.
-_Written = dict[bytes, tuple[int, int, bytes | None]]
 
 
 class _Run:
@@ -128,13 +190,13 @@ class _Pass:
                     self._last[key] = (offset, offset, value)
 
     def by_type(self) -> tuple[_Values, list[_Values]]:
-        """The offsets, and the records of each of `STORED_TYPES`."""
+        """The offsets, and the records of each of `_STORED_TYPES`."""
         self._end_run()
         offsets: _Values = {}
-        groups: list[_Values] = [{} for _ in STORED_TYPES]
+        groups: list[_Values] = [{} for _ in _STORED_TYPES]
         by_prefix = {
             version.to_bytes(2, "big"): found
-            for stored, found in zip(STORED_TYPES, groups, strict=True)
+            for stored, found in zip(_STORED_TYPES, groups, strict=True)
             for version in stored.key_versions
         }
         for key, (batch_offset, offset, value) in paced(self._last.items()):
@@ -179,7 +241,7 @@ def load(batches: Iterable[Batch], clock: Clock) -> LoadedGroups:
 def _groups(found: list[_Values], clock: Clock) -> dict[str, Group]:
     """If a group changed its type and the tombstones of what it was did not reach the log, the later one counts."""
     latest: dict[str, tuple[int, Group]] = {}
-    for stored, of_type in zip(STORED_TYPES, found, strict=True):
+    for stored, of_type in zip(_STORED_TYPES, found, strict=True):
         records = (
             LiveRecord(offset, key, value) for key, (offset, value) in paced(of_type.items()) if value is not None
         )

@@ -13,16 +13,30 @@ from odradek.broker.coordinators.groups import loader
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.group import G, Group, GroupBase
-from odradek.broker.coordinators.groups.meters import GroupMeters
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
 from odradek.broker.coordinators.ownership import Ownership
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
+from odradek.timer.metrics import NULL_METRICS, Metrics
 
 logger = logging.getLogger("broker.groups.metadata_manager")
 
+_GROUP, _TYPE = "kafka.server", "group-coordinator-metrics"
+
 Groups = dict[str, Group]
+
+
+class GroupMeters:
+    """Meters by event; the load time of a partition is in ms."""
+
+    def __init__(self, metrics: Metrics = NULL_METRICS) -> None:
+        self.offset_commits = metrics.meter(_GROUP, _TYPE, "offset-commit")
+        self.offset_expirations = metrics.meter(_GROUP, _TYPE, "offset-expiration")
+        self.offset_deletions = metrics.meter(_GROUP, _TYPE, "offset-deletion")
+        self.completed_rebalances = metrics.meter(_GROUP, _TYPE, "group-completed-rebalance")
+        self.share_rebalances = metrics.meter(_GROUP, _TYPE, "share-group-rebalance")
+        self.partition_load_time = metrics.histogram(_GROUP, _TYPE, "partition-load-time")
 
 
 class GroupMetadataManager:

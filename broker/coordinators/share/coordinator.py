@@ -17,7 +17,6 @@ from odradek.broker.coordinators.share.cluster import Cluster
 from odradek.broker.coordinators.share.config import ShareCoordinatorConfig
 from odradek.broker.coordinators.share.keys import state_partition
 from odradek.broker.coordinators.share.log import StateLog
-from odradek.broker.coordinators.share.metrics import ShareCoordinatorMetrics
 from odradek.broker.coordinators.share.persister import Done, ShareKey, StateChange, StateSummary, StoredState
 from odradek.broker.coordinators.share.shard import Shard
 from odradek.broker.internal_topic_names import SHARE_TOPIC
@@ -28,10 +27,33 @@ from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.share.state.coordinator")
 
+_GROUP, _TYPE = "kafka.server", "share-coordinator-metrics"
+
 T = TypeVar("T")
 
 RELOAD_DELAY_MS = 10_000
 """The wait after a failed load."""
+
+
+class ShareCoordinatorMetrics:
+    """Registered when a broker first leads a partition of the state topic."""
+
+    def __init__(self, metrics: Metrics, active_partitions: Callable[[], int]) -> None:
+        self._metrics = metrics
+        self.writes = metrics.meter(_GROUP, _TYPE, "write")
+        self.write_latency = metrics.histogram(_GROUP, _TYPE, "write-latency")
+        self.load_time = metrics.histogram(_GROUP, _TYPE, "partition-load-time")
+        metrics.gauge(_GROUP, _TYPE, "num-partitions", active_partitions, state="active")
+
+    def pruned(self, partition: int, offset: int) -> None:
+        self._metrics.gauge(_GROUP, _TYPE, "last-pruned-offset", lambda: offset, **_tags(partition))
+
+    def unloaded(self, partition: int) -> None:
+        self._metrics.remove(_GROUP, _TYPE, "last-pruned-offset", **_tags(partition))
+
+
+def _tags(partition: int) -> dict[str, str]:
+    return {"topic": SHARE_TOPIC, "partition": str(partition)}
 
 
 class ShareCoordinator:

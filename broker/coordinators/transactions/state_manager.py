@@ -12,10 +12,9 @@ from collections.abc import Callable, Container, Iterable
 from operator import itemgetter
 
 from odradek.broker.coordinators.append_errors import Caller, told
-from odradek.broker.coordinators.coordinator_log import ALL_REPLICAS, CoordinatorLog
+from odradek.broker.coordinators.coordinator_log import ALL_REPLICAS, CoordinatorLog, in_batches
 from odradek.broker.coordinators.ownership import Owned, Ownership
 from odradek.broker.coordinators.stored_records import scans_of
-from odradek.broker.coordinators.tombstones import in_batches
 from odradek.broker.coordinators.transactions import records
 from odradek.broker.coordinators.transactions.config import TransactionConfig
 from odradek.broker.coordinators.transactions.records import decode_metadata

@@ -25,8 +25,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from odradek.broker.monitoring.http.exporter_labels import Tags, exporter_labels, quota_labels
 from odradek.broker.monitoring.metrics import Histogram, Meter, Metric, MetricName, Part
+from odradek.controller.zk.znodes.paths import desanitize
 
 QUANTILES = (0.5, 0.75, 0.95, 0.98, 0.99, 0.999)
 _EXPORTER_MEDIAN = "0.50"
@@ -37,6 +37,12 @@ _NOT_IN_NAMES = re.compile("[^a-zA-Z0-9_]")
 _ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n"})
 
 Read = Callable[[], float]
+
+Tags = tuple[tuple[str, str], ...]
+
+_QUOTA_TYPES = frozenset({"Produce", "Fetch", "Request", "ControllerMutation"})
+_UNQUOTED = re.compile(r"[\w\-%. \t]*", re.ASCII)
+_JMX_ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "*": "\\*", "?": "\\?", "\n": "\\n"})
 
 
 class Series(NamedTuple):
@@ -52,7 +58,7 @@ class Series(NamedTuple):
 def series_of(key: MetricName, metric: Metric, as_exporter: bool = False) -> Iterator[Series]:
     """All series of one metric."""
     mbean = f"{key.group}:type={key.type},name={key.name}"
-    labels = _labels(exporter_labels(key) if as_exporter else key.tags)
+    labels = _labels(_exporter_labels(key) if as_exporter else key.tags)
 
     def one(family: str, kind: str, read: Read, suffix: str = "", more: str = "", labels: str = labels) -> Series:
         inside = ",".join(filter(None, (labels, more)))
@@ -88,7 +94,7 @@ def series_of(key: MetricName, metric: Metric, as_exporter: bool = False) -> Ite
         yield one(f"{name}_rate", "gauge", lambda: metric.rates[0])
     else:
         yield one(name, "counter" if name.endswith("_total") else "gauge", metric)
-        if (of_quota := quota_labels(key)) is not None:
+        if (of_quota := _quota_labels(key)) is not None:
             yield one(f"kafka_server_quota_{_identifier(key.name)}", "gauge", metric, labels=_labels(of_quota))
 
 
@@ -111,3 +117,31 @@ def _family(key: MetricName, name: str) -> str:
 
 def _identifier(text: str) -> str:
     return _NOT_IN_NAMES.sub("_", text)
+
+
+def _quota_labels(key: MetricName) -> Tags | None:
+    """The labels of a client's `kafka_server_quota_*` series; None for any other metric.
+
+    As in Kafka, the user stays URL-encoded, the client id does not, and an empty tag is left out.
+    """
+    if key.group != "kafka.server" or key.type not in _QUOTA_TYPES:
+        return None
+    tags = dict(key.tags)
+    labels = (("user", tags.get("user", "")), ("clientId", desanitize(tags.get("client-id", ""))))
+    present = tuple((label, _jmx_value(value)) for label, value in labels if value)
+    return (("resource", key.type), *present) if present else None
+
+
+def _exporter_labels(key: MetricName) -> Tags:
+    """The labels of a metric with `odradek.metrics.format=jmx-exporter`."""
+    tags = tuple((tag, _jmx_value(value)) for tag, value in key.tags)
+    if key.type != "FetcherStats":
+        return tags
+    # The rule for meters expects two tags, so the first of these three becomes part of the second one's name.
+    (first, fetcher), (second, host), port = tags
+    return (f"{first}_{fetcher}_{second}", host), port
+
+
+def _jmx_value(value: str) -> str:
+    """Kafka quotes a value that an object name cannot hold, and the exporter keeps the quotes."""
+    return value if _UNQUOTED.fullmatch(value) else f'"{value.translate(_JMX_ESCAPES)}"'

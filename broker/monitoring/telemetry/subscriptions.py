@@ -3,15 +3,57 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from odradek.broker.config.keys.client_metrics import DEFAULT_INTERVAL_MS, parse_subscription, without_empty_match
-from odradek.broker.monitoring.telemetry.match import Match, matches, parse_match
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.linear_regex import LinearRegexError, NoLinearRegexError, compiled
 from odradek.log.records.checksum import crc32c
+
+ATTRIBUTES = (
+    "client_instance_id",
+    "client_id",
+    "client_software_name",
+    "client_software_version",
+    "client_source_address",
+    "client_source_port",
+)
+Match = Mapping[str, Any]
+"""Compiled expressions by attribute."""
 
 ALL = "*"
 """Stands for every metric that a client has."""
+
+
+class MatchError(ConfigError):
+    """What a subscription's `match` may not be."""
+
+
+def parse_match(items: Iterable[str]) -> Match:
+    """From items such as `client_id=app-.*`; the last of an attribute counts. Raises `MatchError`.
+
+    Expressions are RE2's, as those of consumer groups are: clients choose what is matched, so it must take linear time.
+    Kafka takes Java's, which have references back and looks around beside.
+    """
+    found = {}
+    for item in items:
+        name, _, expression = (part.strip() for part in item.partition("="))
+        if not expression or "=" in expression or name not in ATTRIBUTES:
+            raise MatchError(f"Illegal client matching pattern: {item}")
+        try:
+            found[name] = compiled(expression)
+        except NoLinearRegexError as error:
+            raise MatchError(f"{error} ({item})") from None
+        except LinearRegexError:
+            raise MatchError(f"Illegal client matching pattern: {item}") from None
+    return found
+
+
+def matches(match: Match, attributes: Mapping[str, str]) -> bool:
+    """Whether every expression matches all of its attribute."""
+    return all(pattern.fullmatch(attributes[name]) is not None for name, pattern in match.items())
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,8 +18,12 @@ from dataclasses import dataclass
 
 from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.replication.availability import can_follow, hurry_topic_id, may_fetch
-from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
-from odradek.broker.replication.follower.fetch_states import Wanted
+from odradek.broker.replication.follower.fetch_states import (
+    InitialFetchState,
+    PartitionFetchState,
+    ReplicaState,
+    Wanted,
+)
 from odradek.broker.replication.follower.followed import LEVELS, AskedLeader, Followed, SupersededError
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.rebuilds import Finish, Rebuilds
@@ -37,8 +41,8 @@ from odradek.broker.replication.follower.truncation.histories import ReadBatch, 
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.repair.peers import NO_ANSWER
-from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
+from odradek.broker.replication.throttle import ReplicaTraffic
 from odradek.log.directory.log_dir import Lane
 from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError
 from odradek.log.partition.partition_log import PartitionLog

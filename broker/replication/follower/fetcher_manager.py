@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.broker.cluster.metadata_cache import Node
-from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState, PartitionFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, ReplicaFetcher
 from odradek.broker.replication.follower.metrics import fetcher_meter
 from odradek.client.java_hash import absolute, string_hash

@@ -7,17 +7,16 @@ A fetcher therefore changes no log that was taken from it, however late an answe
 
 from __future__ import annotations
 
+import heapq
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Final, TypeVar
 
-from odradek.broker.replication.follower.fetch_state import PartitionFetchState, ReplicaState
-from odradek.broker.replication.follower.fetch_states import FetchStates
+from odradek.broker.replication.follower.fetch_states import FetchStates, PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.metrics import FetcherLagMetrics
-from odradek.broker.replication.follower.retries import EarlyRetries
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import EpochEndOffset
@@ -33,7 +32,51 @@ from odradek.timer.worker import Worker
 
 logger = logging.getLogger("broker.replication.follower.fetcher")
 
+_SHORTEST_MS: Final = 2
+
 T = TypeVar("T")
+
+LEVELS = {
+    ErrorCode.NOT_LEADER_OR_FOLLOWER: logging.DEBUG,
+    ErrorCode.UNKNOWN_LEADER_EPOCH: logging.DEBUG,
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: logging.INFO,
+    ErrorCode.UNKNOWN_TOPIC_ID: logging.INFO,
+    ErrorCode.INCONSISTENT_TOPIC_ID: logging.INFO,
+}
+"""A leader returns these errors until the controller has told it of the partition."""
+
+
+class EarlyRetries:
+    """The retries of one fetcher. Only its thread uses `due`, and the rest is used under its lock.
+
+    The controller tells the replicas at about the same time, so that error usually lasts for milliseconds. The delay is
+    half of the time for which it has lasted, up to `replica.fetch.backoff.ms`. No fetch waits beyond the next retry.
+    """
+
+    def __init__(self, backoff_ms: int) -> None:
+        self._backoff_ms = backoff_ms
+        self._since_ms: dict[TopicPartition, int] = {}
+        self.due: list[int] = []
+        """This is a heap of the times at which a round has to begin."""
+
+    def delay_ms(self, tp: TopicPartition, now_ms: int) -> int | None:
+        """Returns None once the error has lasted so long that the usual backoff applies."""
+        delay_ms = max(_SHORTEST_MS, (now_ms - self._since_ms.setdefault(tp, now_ms)) // 2)
+        if delay_ms >= self._backoff_ms:
+            return None
+        self.come_back(now_ms + delay_ms)
+        return delay_ms
+
+    def forget(self, partitions: Iterable[TopicPartition]) -> None:
+        for tp in partitions:
+            self._since_ms.pop(tp, None)
+
+    def come_back(self, at_ms: int) -> None:
+        heapq.heappush(self.due, at_ms)
+
+    def begin_round(self, now_ms: int) -> None:
+        while self.due and self.due[0] <= now_ms:
+            heapq.heappop(self.due)
 
 
 class SupersededError(Exception):
@@ -161,16 +204,6 @@ class Followed:
     def log_failure(self, what: str, error: BaseException) -> None:
         if not self._worker.is_stopping and self.failures.is_new(what, of_error(error)):
             logger.info("%s: %s failed: %s", self._worker.name, what, error)
-
-
-LEVELS = {
-    ErrorCode.NOT_LEADER_OR_FOLLOWER: logging.DEBUG,
-    ErrorCode.UNKNOWN_LEADER_EPOCH: logging.DEBUG,
-    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: logging.INFO,
-    ErrorCode.UNKNOWN_TOPIC_ID: logging.INFO,
-    ErrorCode.INCONSISTENT_TOPIC_ID: logging.INFO,
-}
-"""A leader returns these errors until the controller has told it of the partition."""
 
 
 @dataclass(frozen=True, slots=True)

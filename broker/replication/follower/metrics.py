@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from odradek.broker.cluster.metadata_cache import Node
 from odradek.broker.monitoring.gauge_family import NO_VALUE
-from odradek.broker.replication.follower.fetch_state import PartitionFetchState
+from odradek.broker.replication.follower.fetch_states import PartitionFetchState
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.metrics import Meter, Metrics
 

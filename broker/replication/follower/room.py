@@ -12,7 +12,7 @@ from typing import Final
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.availability import Availability, has_room
-from odradek.broker.replication.follower.fetch_state import PartitionFetchState
+from odradek.broker.replication.follower.fetch_states import PartitionFetchState
 from odradek.broker.replication.follower.followed import Followed
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.repair.peers import NO_ANSWER

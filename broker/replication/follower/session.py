@@ -27,7 +27,7 @@ _FIRST_VERSION_WITH_TOPIC_IDS = 13
 _LAST_VERSION_WITH_NAMES = 12
 
 
-class Session:
+class FetchSessionClient:
     """Not thread-safe: one fetcher thread owns it."""
 
     def __init__(self, name: str) -> None:
@@ -74,6 +74,13 @@ class Session:
             topics=_topics(to_send),
             forgotten_topics_data=_forgotten(forgotten) if forgotten else [],
         )
+
+    def build(
+        self, wanted: Mapping[TopicPartition, FetchPartitionData], changed: Collection[TopicPartition], version: int
+    ) -> tuple[FetchRequest, int]:
+        """The partitions and session fields of the next request, and the version to send it in."""
+        to_send, forgotten, version = self.advance(wanted, changed, version)
+        return self.message(to_send, forgotten), version
 
     def _put_changed(
         self,

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from odradek.broker.replication.metrics import ReplicaMetrics
     from odradek.broker.replication.partitions import Partitions
     from odradek.broker.replication.purgatories import DelayedOperations
-    from odradek.broker.replication.replica_traffic import ReplicaTraffic
+    from odradek.broker.replication.throttle import ReplicaTraffic
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.replication.replica_manager")

@@ -25,14 +25,16 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.replication.leader.deadlines import (
     FOREVER_NS,
     LEASE_MS,
+    NEVER_NS,
     TICK_MS,
     Deadlines,
+    FollowerSigns,
     Signs,
+    counts_from,
     deadlines_of,
     slow_limit_ms,
     updated,
 )
-from odradek.broker.replication.leader.follower_signs import NEVER_NS, FollowerSigns, counts_from
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.network.server.requests.request import Request

@@ -1,9 +1,9 @@
 """Handles failed log directories, one by one, on a thread of its own.
 
-Whoever meets an I/O error only enqueues: it may hold any lock. The thread calls what `broker/server/broker_server.py` hands in, which
-takes the partitions of the directory offline (`ReplicaManager.handle_log_dir_failure`) and tells the controller; they
-stay offline until the broker restarts. What fails of that is done again, after the other directories that wait. When no
-directory is left the process halts.
+Whoever meets an I/O error only enqueues: it may hold any lock. The thread calls what `broker/server/broker_server.py`
+hands in, which takes the partitions of the directory offline (`ReplicaManager.handle_log_dir_failure`) and tells the
+controller; they stay offline until the broker restarts. What fails of that is done again, after the other directories
+that wait. When no directory is left the process halts.
 """
 
 from __future__ import annotations

@@ -5,23 +5,30 @@ from __future__ import annotations
 import logging
 import threading
 from collections import deque
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing, suppress
 from functools import partial
 
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.repair.attempt import Attempt, Checks
-from odradek.broker.replication.repair.copies import Copies, NoCopyError, Waiver
-from odradek.broker.replication.repair.front import awaits_start, follow_start, lacks_front, pass_lost_front
-from odradek.broker.replication.repair.gaps import compare_gaps
+from odradek.broker.replication.repair.copies import UNREADABLE, Copies, Copy, NoCopyError, Waiver
 from odradek.broker.replication.repair.peers import NO_ANSWER, Peers
-from odradek.broker.replication.replica import events
+from odradek.broker.replication.replica.events import DamageFound
+from odradek.broker.replication.replica.remote_tier import remote_tier_of
+from odradek.log.cleaner.compacted import compacted_below
 from odradek.log.errors import LogError
+from odradek.log.management.lacking_records import proves_loss
+from odradek.log.management.manager import LogManager
 from odradek.log.management.set_aside import drop_returned
-from odradek.log.partition.damage import damage_of
-from odradek.log.partition.missing import GAPS
+from odradek.log.management.splice import Batch, record_loss
+from odradek.log.partition.damage import change_gaps, damage_of, stored_from
+from odradek.log.partition.missing import GAPS, Cause, overlaps
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.start import events
+from odradek.log.partition.start.machine import Effect
+from odradek.log.partition.start.value import Front
+from odradek.log.segments.batch_scan import first_offset_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.replica_tags import GivenUp, GiveUp, Offsets
@@ -131,7 +138,7 @@ class Repairs:
         with partition.lock:
             if not partition.is_leader or partition.leader_epoch != epoch or not damage_of(log):
                 return False
-            partition.replica.take(events.DamageFound())
+            partition.replica.take(DamageFound())
         logger.warning("%s: resigning as leader, since another replica has less damage", tp)
         partition.environment.report(partition)
         return True
@@ -159,13 +166,13 @@ class Repairs:
             self._checks.pop(tp, None)
             return True
         try:
-            if awaits_start(partition, log):
-                follow_start(partition, log, self._peers)
+            if _awaits_start(partition, log):
+                _follow_start(partition, log, self._peers)
             if _has_faults(partition, log):
                 copies = Copies(self._peers, partition, log)
-                if lacks_front(partition, log):
-                    pass_lost_front(partition, log, copies)
-                compare_gaps(partition.environment.log_manager, log, copies)
+                if _lacks_front(partition, log):
+                    _pass_lost_front(partition, log, copies)
+                _compare_gaps(partition.environment.log_manager, log, copies)
                 Attempt(partition, log, copies, self._checks.setdefault(tp, {})).repair()
             elif log.notes.awaits_return and partition.replica.state.is_in_isr and not partition.replica.state.doubt:
                 drop_returned(log)
@@ -192,8 +199,122 @@ class Repairs:
 
 def _needs_repair(partition: Partition) -> bool:
     log = partition.log
-    return log is not None and (log.notes.awaits_return or _has_faults(partition, log) or awaits_start(partition, log))
+    return log is not None and (log.notes.awaits_return or _has_faults(partition, log) or _awaits_start(partition, log))
 
 
 def _has_faults(partition: Partition, log: PartitionLog) -> bool:
-    return bool(log.missing and (log.missing.of(*GAPS) or damage_of(log))) or lacks_front(partition, log)
+    return bool(log.missing and (log.missing.of(*GAPS) or damage_of(log))) or _lacks_front(partition, log)
+
+
+def _compare_gaps(logs: LogManager, log: PartitionLog, copies: Copies) -> None:
+    """Compares the gaps between a log's segments with the other copies, and blocks meanwhile.
+
+    | A gap, if the other copies have answered | Is |
+    |---|---|
+    | No copy has records there, or the log's own batches show compaction up to it | Left as it is |
+    | The log has shrunk since its clean stop, or no compaction could have left the gaps | Damage |
+    | Otherwise | Left as it is, with a warning |
+    """
+    held: dict[range, Copy] = {}
+    undecided = []
+    for gap in log.missing.of(*GAPS):
+        offsets = range(max(gap.start, log.local_log_start_offset), min(gap.stop, log.log_end_offset))
+        answers = [_has_records(copy, offsets) for copy in copies.all] if offsets else []
+        if any(answers):
+            held[offsets] = copies.all[answers.index(True)]
+        elif offsets and (copies.unreached or None in answers[: len(copies.replicas)]):
+            undecided.append(gap)
+    if held:
+        for gap in held if log.missing.of(Cause.SHRUNK) else _lost(logs, log, copies, held):
+            record_loss(log, gap.start)
+    change_gaps(log, lambda known: (each for each in known if each.cause not in GAPS or each.offsets in undecided))
+
+
+def _lost(logs: LogManager, log: PartitionLog, copies: Copies, held: dict[range, Copy]) -> Sequence[range]:
+    start = compacted_below(log, logs.first_dirty_offset(log), reads=True)
+    gaps = [gap for gap in held if gap.start >= start]
+
+    def theirs() -> Iterator[Batch]:
+        for gap in gaps:
+            yield from copies.fetch(gap, [held[gap], *copies.all], is_compacted=True)
+
+    if not gaps or proves_loss(log, start, gaps, theirs):
+        return gaps
+    logger.warning(
+        "%s: %s has records at the offsets %d to %d, and this replica has none; compaction may have removed them, so "
+        "the log stays as it is",
+        log.topic_partition, held[gaps[0]].name, gaps[0].start, gaps[0].stop - 1,
+    )  # fmt: skip
+    return ()
+
+
+def _has_records(copy: Copy, offsets: range) -> bool | None:
+    """None if it does not tell. One that is damaged there may have had some."""
+    if overlaps(offsets, copy.damage):
+        return True
+    try:
+        with closing(copy.read(offsets)) as batches:
+            return first_offset_of(next(batches)) < offsets.stop
+    except (*UNREADABLE, StopIteration):
+        return None
+
+
+def _front(partition: Partition, log: PartitionLog) -> Front:
+    """Call this before reading the start, or a deletion between the two would look like missing files."""
+    is_damaged, replicas = bool(log.missing and damage_of(log)), len(partition.assignment)
+    return Front(stored_from(log), log.local_log_start_offset, is_damaged, partition.is_leader, replicas)
+
+
+def _lacks_front(partition: Partition, log: PartitionLog) -> bool:
+    """Does not block."""
+    front = _front(partition, log)
+    return log.start.asks_copies(front)
+
+
+def _pass_lost_front(partition: Partition, log: PartitionLog, copies: Copies) -> None:
+    """For a log that `_lacks_front`. Raises `ApiError` if the store does not answer."""
+    is_tiered, old = log.config.remote_storage_enable, log.recorded_start
+    if copies.unreached or not (is_tiered or log.env.may_expire(log.topic_partition)):
+        return  # as for retention, the store may know the topic as tiered
+    own, committed, others = stored_from(log), log.high_watermark, tuple(each.stored_from for each in copies.replicas)
+    answers = events.CopiesAnswered(own, others, committed, is_in_store=False)
+    if is_tiered and answers.gone_below > old:  # an outage of the store must not hold up any other repair
+        answers = answers._replace(is_in_store=remote_tier_of(partition.environment.remote_tier).has_records(log))
+    with partition.lock:
+        if log.high_watermark < committed or log.recorded_start != old:
+            return  # the answers are out of date
+        effects = log.change_start(answers, "no copy has the earlier segments")
+        if (start := log.recorded_start) == old:
+            return
+        partition.changes.announce()
+    log.store_start()
+    if Effect.WARN_OF_LOSS in effects:
+        logger.warning(
+            "%s: the files of the offsets %d to %d are gone on every replica, so the log now starts at %d",
+            log.topic_partition, old, start - 1, start,
+        )  # fmt: skip
+
+
+def _awaits_start(partition: Partition, log: PartitionLog) -> bool:
+    """Does not block."""
+    if partition.is_leader or partition.leader_id not in partition.assignment:
+        return False
+    front = _front(partition, log)
+    return log.start.asks_leader(front)
+
+
+def _follow_start(partition: Partition, log: PartitionLog, peers: Peers) -> None:
+    """For a log that `_awaits_start`. Fetches carry only deletions, so a follower asks what its leader has passed."""
+    leader = partition.leader_id
+    log.change_start(events.LeaderAsked(_front(partition, log)))
+    try:
+        summary = None if leader is None else peers.summary(partition, leader)
+    except NO_ANSWER:
+        return
+    with partition.lock:
+        for each in () if summary is None else summary.passed:
+            passed = events.LeaderPassed(range(each.start, each.end), log.high_watermark)
+            if Effect.ASK_AGAIN in log.change_start(passed, "the leader has found no copy of the earlier segments"):
+                return
+        log.change_start(events.LeaderAnswered(_front(partition, log)))
+    log.store_start()

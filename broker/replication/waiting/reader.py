@@ -1,7 +1,8 @@
 """A reader stays subscribed to its partitions between its fetches, and reads only those that are marked.
 
 A subscription is marked unless its last read found the reader at the end, and the partition has announced nothing since
-(`log/partition/local/changes.py`). So whatever is unusual, such as an error, a backlog or a throttle, is read by each fetch.
+(`log/partition/local/changes.py`). So whatever is unusual, such as an error, a backlog or a throttle, is read by each
+fetch.
 
 The reader is also the operation with which its fetch waits. It has one fetch at a time, and only the thread that begins
 or completes that fetch changes it. Other threads mark, watch and look, all in single steps without a lock.
@@ -9,28 +10,33 @@ or completes that fetch changes it. Other threads mark, watch and look, all in s
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from odradek.broker.replication.leader.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication.leader.fetch_reads import PausedFetch, Replicas, Results, read_entries
+from odradek.broker.replication.leader.partition_reads import find_divergence, requires_leader
 from odradek.broker.replication.metrics import ReaderWidths as Widths
-from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.replica.remote_tier import AwaitedRead, RemoteTier, remote_tier_of
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
-from odradek.broker.replication.waiting.downloads import choose_downloads
-from odradek.broker.replication.waiting.enough import has_enough
+from odradek.log.directory.admission import GO, REFUSE, Use
+from odradek.log.errors import StorageError
 from odradek.log.partition.local.changes import UNWATCHED
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.kept import KeptOperation
 
 if TYPE_CHECKING:
     from odradek.broker.replication.leader.replica_selector import ReplicaSelector
 
 _LOG_END: Final = FetchIsolation.LOG_END
+
+MAX_DOWNLOADS: Final = 16
+"""Partitions that one fetch downloads at a time, so that it cannot fill the readers' queue by itself."""
 
 
 class Manager(Replicas, Protocol):
@@ -229,7 +235,7 @@ class Reader(KeptOperation, Generic[S]):
 
         As in Kafka, a fetch that has none waits for `remote.fetch.max.wait.ms`, whatever its own limit.
         """
-        awaited = choose_downloads(self.params, [result for _, result in results])
+        awaited = _choose_downloads(self.params, [result for _, result in results])
         remote_ms = remote_tier_of(self.manager.remote_tier).max_wait_ms
         wait_ms = min(wait_ms, remote_ms) if size or is_urgent else remote_ms
         if wait_ms > 0:
@@ -274,3 +280,77 @@ class Reader(KeptOperation, Generic[S]):
 
 def _rank(subscription: Subscription) -> int:
     return subscription.rank
+
+
+def _choose_downloads(params: FetchParams, results: Sequence[LogReadResult]) -> list[AwaitedRead]:
+    """The first awaited reads that the response has room for.
+
+    The others get their turn, because a partition that returns records moves to the end of its session. One that
+    fails does not move, so it takes no turn away.
+    """
+    chosen, count, room = [], 0, max(params.max_bytes, 1)
+    for result in results:
+        if room <= 0 or count == MAX_DOWNLOADS:
+            break
+        room -= result.size
+        if type(result) is AwaitedRead:
+            chosen.append(result)
+            if not result.error:
+                count += 1
+                room -= result.max_bytes
+    return chosen
+
+
+def has_enough(
+    replicas: Replicas, params: FetchParams, places: Iterable[tuple[FetchEntry, LogOffsetMetadata | None]]
+) -> bool:
+    """Whether `min_bytes` could be read from these places on, or anything has happened that the fetcher should know."""
+    partitions, accumulated = replicas.partitions, 0
+    for (tp, data), start in places:
+        if start is None or start.message_offset < 0:
+            continue
+        if partitions.availability.disks.is_blocking:
+            if (admission := partitions.availability.admit(Use.READ, tp)) is REFUSE:
+                return True  # the fetch gets an error for the partition
+            if admission is not GO:
+                continue
+        slot = partitions.slots.get(tp)
+        try:
+            # A look without the lock: whoever changes any of this announces it afterwards.
+            if (
+                type(slot) is Partition
+                and (log := slot.log) is not None
+                and not log.offline
+                and data.current_leader_epoch in (slot.replica.leader_epoch, NO_EPOCH)
+                and (slot.replica.is_leader or (data.last_fetched_epoch < 0 and not requires_leader(params, data)))
+            ):
+                if (limit := log.read_limit(params.isolation).message_offset) == start.message_offset:
+                    continue
+                is_any_enough = params.min_bytes <= 1 <= data.max_bytes
+                if limit > start.message_offset and is_any_enough and not replicas.traffic.holds_back(params, tp):
+                    return True
+            partition = partitions.get_or_raise(tp)
+            with partition.lock:
+                log = partition.local_log(data.current_leader_epoch, require_leader=requires_leader(params, data))
+                end = log.read_limit(params.isolation)
+                if start.message_offset > log.log_end_offset:
+                    return True  # truncated below the fetch offset: the fetcher has to know
+                if data.last_fetched_epoch >= 0 and find_divergence(log, data) is not None:
+                    return True
+        except ApiError as error:
+            if error.code is ErrorCode.UNKNOWN_LEADER_EPOCH:
+                continue
+            return True
+        except StorageError:  # in the search for the limit's place; the read reports it for this partition alone
+            return True
+        # A consumer can be ahead of the limit, since a follower learns the high watermark after its leader.
+        if start.message_offset >= end.message_offset or replicas.traffic.holds_back(params, tp):
+            continue
+        if start.segment_base_offset != end.segment_base_offset:
+            # An older segment can be read to its end at once; a place in files that are there no more (the replica
+            # has moved to another log directory) has to be looked up again.
+            return True
+        accumulated += min(end.relative_position - start.relative_position, data.max_bytes)
+        if accumulated >= params.min_bytes:
+            return True
+    return accumulated >= params.min_bytes

@@ -1,4 +1,6 @@
-"""Authorization rules that several handlers apply."""
+"""Who may send a request, and to which broker: the rules that several handlers apply."""
+
+from __future__ import annotations
 
 from typing import Any
 
@@ -28,3 +30,13 @@ def operations_on_cluster(call: Call[Any]) -> int:
     if authorizer.authorize(call.connection, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME):
         return authorized_operations(authorizer, call.connection, ResourceType.CLUSTER, CLUSTER_NAME)
     return 0
+
+
+def require_controller(call: Call[Any]) -> None:
+    """Raises NOT_CONTROLLER on any other broker.
+
+    Orders that come from the controller are checked for its epoch where they are carried out:
+    `broker/replication/become_leader_or_follower.py`, `broker/api/update_metadata.py`.
+    """
+    if not call.broker.is_controller:
+        raise ApiError(ErrorCode.NOT_CONTROLLER)

@@ -8,8 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from odradek.broker.requests.registry import Call
-from odradek.broker.security.delegation_tokens import TokenManager
-from odradek.broker.security.token import Principal
+from odradek.broker.security.delegation_tokens import Principal, TokenManager
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.server.requests.connection_info import ANONYMOUS
 

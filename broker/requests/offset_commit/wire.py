@@ -14,7 +14,7 @@ from struct import Struct
 from struct import error as StructError
 from typing import Any, Final, NamedTuple
 
-from odradek.broker.coordinators.groups.committer import Committer
+from odradek.broker.coordinators.groups.group_offsets import Committer
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRequestTopic
 from odradek.network.server.requests.request import Request

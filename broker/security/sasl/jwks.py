@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 from urllib.request import url2pathname
 
-from odradek.broker.config.keys.definition import ConfigError
-from odradek.broker.config.keys.unavailable import UnavailableError
+from odradek.broker.config.keys.definition import ConfigError, UnavailableError
 from odradek.network import http_client
 from odradek.network.inputs.json_text import parse_json
 from odradek.network.inputs.limits import LimitError, read_at_most

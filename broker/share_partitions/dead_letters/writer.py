@@ -7,6 +7,7 @@ leader then reads the originals and writes them, with one batch for as many lett
 from __future__ import annotations
 
 import logging
+import threading
 from collections import deque
 from collections.abc import Callable
 from functools import partial
@@ -15,12 +16,6 @@ from typing import NamedTuple
 from odradek.broker.config.share_settings import ShareSettings
 from odradek.broker.coordinators.share.outbox import Job, MakeSenders, Outbox
 from odradek.broker.coordinators.share.persister import Done
-from odradek.broker.share_partitions.dead_letters.dead_letter_metrics import (
-    FAILURES,
-    RECORDS,
-    REQUESTS,
-    DeadLetterMetrics,
-)
 from odradek.broker.share_partitions.dead_letters.letters import DeadLetters
 from odradek.broker.share_partitions.dead_letters.records import DeadLetterBatch, GetLog, GetTier, Originals
 from odradek.broker.share_partitions.dead_letters.topics import DeadLetterTopic, DeadLetterTopics
@@ -33,8 +28,36 @@ from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.share.dead_letters")
 
+RECORDS = "DeadLetterQueueRecordCount"
+REQUESTS = "DeadLetterQueueTotalProduceRequestsPerSec"
+FAILURES = "DeadLetterQueueFailedProduceRequestsPerSec"
+MAX_GROUPS = 1_000
+"""Beyond this, the meters of the group that has been idle longest are removed."""
+
+_GROUP, _TYPE = "kafka.server", "ShareGroupMetrics"
+
 Produce = Callable[[int, TopicPartition, bytearray, Callable[[ErrorCode], None]], None]
 """Writes a batch to a leader with acks=all, and calls back or raises. It may block for a remote leader."""
+
+
+class DeadLetterMetrics:
+    """Thread-safe."""
+
+    def __init__(self, metrics: Metrics) -> None:
+        self._metrics = metrics
+        self._lock = threading.Lock()
+        self._groups: dict[str, None] = {}
+
+    def mark(self, name: str, group_id: str, count: int = 1) -> None:
+        with self._lock:
+            self._groups.pop(group_id, None)
+            self._groups[group_id] = None
+            if len(self._groups) > MAX_GROUPS:
+                idle = next(iter(self._groups))
+                del self._groups[idle]
+                for each in (RECORDS, REQUESTS, FAILURES):
+                    self._metrics.remove(_GROUP, _TYPE, each, group_=idle)
+            self._metrics.meter(_GROUP, _TYPE, name, group_=group_id).mark(count)
 
 
 class _Destination(NamedTuple):

@@ -91,7 +91,7 @@ def run_for_dev(config_file: str, log_level: str, cluster: str, control: str) ->
 def imports_for_a_broker() -> Iterator[None]:
     """Nothing that is imported is garbage: collecting among it is a twentieth of the start, and later ones skip it."""
     gc.disable()
-    from odradek.broker.assembly.handlers import import_handlers
+    from odradek.broker.api import import_handlers
 
     yield
     import_handlers()

@@ -17,9 +17,8 @@ from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
-from odradek.broker.coordinators.groups.consumer.changes import SetEpoch, SetTarget, SetTargetEpoch
+from odradek.broker.coordinators.groups.consumer.changes import SetEpoch, SetTarget, SetTargetEpoch, Update
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
-from odradek.broker.coordinators.groups.consumer.update import Update
 from odradek.broker.requests.context import BrokerContext
 from odradek.dev.faults.relay import Later, Serve, serve_amended
 from odradek.network.protocol.api import ApiKey

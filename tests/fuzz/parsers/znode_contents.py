@@ -2,7 +2,7 @@
 
 from dataclasses import astuple
 
-from odradek.broker.security import token
+from odradek.broker.security import delegation_tokens
 from odradek.broker.security.acl.bindings import decode_entries
 from odradek.controller.zk.znodes import payloads
 from odradek.network.protocol import uuids
@@ -75,6 +75,6 @@ def acls(data):
 
 
 def delegation_token(data):
-    found = token.decode(data)
+    found = delegation_tokens.decode(data)
     principals = str(found.owner), str(found.requester), list(map(str, found.renewers))
     return found.token_id, *principals, found.issued_ms, found.max_ms, found.expires_ms

@@ -1,6 +1,6 @@
 """Mutants of isolation: `python -m tests.simulation.isolated.mutations [--seeds N] [NAME...]`."""
 
-from odradek.broker.replication.leader.follower_signs import FollowerSigns
+from odradek.broker.replication.leader.deadlines import FollowerSigns
 from odradek.broker.replication.leader.isolation import Isolation
 from tests.simulation.invariants import Invariant
 from tests.simulation.isolated.run import run

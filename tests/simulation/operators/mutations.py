@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from odradek.broker.replication.follower.truncation.decision import Truncation
 from odradek.broker.replication.health import doubts
-from odradek.broker.replication.repair import gaps
-from odradek.broker.replication.replica.acknowledged import Acknowledged
+from odradek.broker.replication.repair import repairs
+from odradek.broker.replication.replica.machine import Acknowledged
 from odradek.controller.elections.eligibility import Ballot, Verdict
 from odradek.log.cleaner.transactions import CleanedTransactions
 from tests.simulation.invariants import Invariant
@@ -22,7 +22,7 @@ mutation = MUTATIONS.add
 @mutation(Invariant.NO_FALSE_ALARM)
 def every_gap_is_damage(patch: Patch) -> None:
     patch.setattr(doubts, "compacted_below", lambda log, cleaned, reads: 0)
-    patch.setattr(gaps, "_lost", lambda logs, log, copies, held: list(held))
+    patch.setattr(repairs, "_lost", lambda logs, log, copies, held: list(held))
 
 
 @mutation(Invariant.NO_SECOND_COPY)

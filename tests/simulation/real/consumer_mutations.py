@@ -11,11 +11,11 @@ from odradek.broker.coordinators.groups.consumer.changes import (
     SetMember,
     SetTarget,
     SetTargetEpoch,
+    Update,
 )
 from odradek.broker.coordinators.groups.consumer.coordinator import ConsumerGroupCoordinator
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.consumer.reconciliation import reconcile
-from odradek.broker.coordinators.groups.consumer.update import Update
 from odradek.broker.coordinators.groups.records import keys
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.invariants import Invariant

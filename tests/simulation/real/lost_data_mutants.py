@@ -11,7 +11,7 @@ from odradek.broker.replication.follower.truncation.decision import Truncation
 from odradek.broker.replication.health import doubts as _doubts
 from odradek.broker.replication.health import last_run
 from odradek.broker.replication.leader import isr_changes as changes
-from odradek.broker.replication.replica.acknowledged import Acknowledged
+from odradek.broker.replication.replica.machine import Acknowledged
 from odradek.controller.elections import ballots
 from odradek.controller.elections.eligibility import Ballot
 from odradek.controller.zk.znodes import topics

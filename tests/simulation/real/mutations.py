@@ -14,7 +14,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from odradek.broker.coordinators.groups import loader
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.group_offsets import GroupOffsets

@@ -9,8 +9,9 @@ from odradek.broker.coordinators.transactions.state_manager import TransactionSt
 from odradek.broker.replication.follower.truncation import deletions
 from odradek.broker.replication.follower.truncation.deletions import Deletions
 from odradek.broker.replication.health import doubts as _doubts
-from odradek.broker.replication.repair import attempt, gaps
+from odradek.broker.replication.repair import attempt
 from odradek.broker.replication.repair import compaction as _compaction
+from odradek.broker.replication.repair import repairs as gaps
 from odradek.broker.replication.repair.attempt import Attempt
 from odradek.broker.replication.repair.copies import Copies, Waiver
 from odradek.broker.replication.repair.peers import Peers

@@ -13,7 +13,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken

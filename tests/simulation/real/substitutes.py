@@ -20,7 +20,7 @@ from contextlib import contextmanager
 from queue import SimpleQueue
 from typing import Any
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from odradek.broker.coordinators.groups import group
 from odradek.broker.coordinators.transactions.state import TransactionMetadata
 from odradek.broker.server import broker_server

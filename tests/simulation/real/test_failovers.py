@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from tests.simulation.real.failover_mutants import MUTATIONS
 from tests.simulation.real.failovers import SCRIPTS
 from tests.simulation.real.lost_data import play_script

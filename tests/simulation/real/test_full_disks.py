@@ -8,7 +8,7 @@ from odradek.broker.coordinators.internal_topic import read_batches
 from odradek.broker.replication.availability import has_room
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.follower.leader_endpoint import RemoteLeader
-from odradek.broker.replication.health.backlog import Backlog
+from odradek.broker.replication.health.full_disks import Backlog
 from odradek.broker.requests.produce.holding import Gate
 from odradek.controller.zk.znodes.full_brokers import read_full_brokers
 from odradek.log.directory.reserves import Reserves

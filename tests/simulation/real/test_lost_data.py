@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from tests import sized
 from tests.simulation.real import deletions, elections, power_cuts, quick_restarts  # noqa: F401  # they add their scripts
 from tests.simulation.real.lost_data import SCRIPTS, play

@@ -5,7 +5,7 @@ from tempfile import mkdtemp
 
 import pytest
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from tests import sized
 from tests.simulation.real import drawn_damage
 from tests.simulation.real.ledger import EVENTS, SCRIPTS, TABLE, ledger, play

@@ -13,7 +13,7 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
 from odradek.broker.replication.leader import isr_changes as changes
@@ -22,9 +22,8 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.replica_manager import ReplicaManager
-from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import PartitionAppendResult
-from odradek.broker.replication.throttle import ReplicationThrottles
+from odradek.broker.replication.throttle import ReplicationThrottles, ReplicaTraffic
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager

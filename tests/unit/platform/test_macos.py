@@ -12,7 +12,7 @@ import pytest
 from packaging.tags import mac_platforms
 
 from hatch_build import has_re2_wheel
-from odradek.broker.assembly.topics import _LocalAdmin
+from odradek.broker.assembly.administration import _LocalAdmin
 from odradek.controller.zk.embedded.storage.frames import write_durably
 from odradek.controller.zk.kazoo.threads import OneSessionThreads
 from odradek.network.addresses import check_wildcard, create_server

@@ -15,9 +15,8 @@ from odradek.broker.coordinators.groups.classic.requests import (
     SyncResult,
 )
 from odradek.broker.coordinators.groups.classic.states import TABLE, Effect, Event, GroupState, IllegalTransitionError
-from odradek.broker.coordinators.groups.committer import Committer
 from odradek.broker.coordinators.groups.group import Group, GroupBase, GroupOverview, GroupType
-from odradek.broker.coordinators.groups.group_offsets import commit_timestamp
+from odradek.broker.coordinators.groups.group_offsets import Committer, commit_timestamp
 from odradek.broker.coordinators.groups.records import keys
 from odradek.client.java_hash import string_hash
 from odradek.log.topic_partition import TopicPartition

@@ -22,7 +22,7 @@ from odradek.broker.coordinators.groups.classic.operations import (
 from odradek.broker.coordinators.groups.classic.requests import JoinResult, SyncResult
 from odradek.broker.coordinators.groups.classic.states import Effect, Event, GroupState
 from odradek.broker.coordinators.groups.config import NEW_MEMBER_JOIN_TIMEOUT_MS, GroupConfig
-from odradek.broker.coordinators.groups.meters import GroupMeters
+from odradek.broker.coordinators.groups.metadata_manager import GroupMeters
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.purgatory import DelayedOperation, Purgatory

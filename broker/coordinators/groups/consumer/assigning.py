@@ -12,9 +12,15 @@ from odradek.broker.coordinators.groups.assignment.metadata import ClusterTopics
 from odradek.broker.coordinators.groups.assignment.model import ResolvedRegex
 from odradek.broker.coordinators.groups.assignment.update import GroupUpdate
 from odradek.broker.coordinators.groups.consumer import regex
-from odradek.broker.coordinators.groups.consumer.changes import SetEpoch, SetRegex, SetTarget, SetTargetEpoch, SetTopics
+from odradek.broker.coordinators.groups.consumer.changes import (
+    SetEpoch,
+    SetRegex,
+    SetTarget,
+    SetTargetEpoch,
+    SetTopics,
+    Update,
+)
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
-from odradek.broker.coordinators.groups.consumer.update import Update
 
 logger = logging.getLogger("broker.groups.consumer.assigning")
 

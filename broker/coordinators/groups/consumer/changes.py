@@ -20,9 +20,10 @@ from odradek.broker.coordinators.groups.assignment.model import (
     by_topic,
     from_topics,
 )
-from odradek.broker.coordinators.groups.assignment.update import GroupChange
+from odradek.broker.coordinators.groups.assignment.update import GroupChange, GroupUpdate
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.records import keys
+from odradek.broker.coordinators.groups.records.writer import Entry
 from odradek.network.protocol.messages import consumer_group_current_member_assignment_value as current_value
 from odradek.network.protocol.messages import consumer_group_member_metadata_value as member_value
 from odradek.network.protocol.messages import consumer_group_partition_metadata_value as topics_value
@@ -286,3 +287,20 @@ _DECODERS: dict[int, Callable[[str, bytes], Change]] = {
     keys.CURRENT: _decode_current,
     keys.REGEX: _decode_regex,
 }
+
+
+class Update(GroupUpdate[ConsumerGroup]):
+    """Its batch also deletes the record of the classic group that the group was."""
+
+    def _same_epoch(self) -> Change:
+        return SetEpoch(self.group.epoch)
+
+    def _entries(self) -> list[Entry]:
+        entries = super()._entries()
+        if self.group.classic_record_stands:
+            entries.insert(0, (keys.classic_group(self.group.group_id), None))
+        return entries
+
+    def _on_stored(self) -> None:
+        super()._on_stored()
+        self.group.classic_record_stands = False

@@ -29,6 +29,7 @@ from odradek.broker.coordinators.groups.classic.requests import (
     SyncResult,
 )
 from odradek.broker.coordinators.groups.consumer import membership
+from odradek.broker.coordinators.groups.consumer.changes import Update
 from odradek.broker.coordinators.groups.consumer.config import MigrationPolicy
 from odradek.broker.coordinators.groups.consumer.coordinator import ConsumerGroupCoordinator
 from odradek.broker.coordinators.groups.consumer.embedded import (
@@ -38,7 +39,6 @@ from odradek.broker.coordinators.groups.consumer.embedded import (
 )
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.consumer.membership import require_sender
-from odradek.broker.coordinators.groups.consumer.update import Update
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 
 

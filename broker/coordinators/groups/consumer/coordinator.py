@@ -13,6 +13,7 @@ from functools import partial
 
 from odradek.broker.coordinators.groups.assignment.assigner import Assigner
 from odradek.broker.coordinators.groups.assignment.assignors.spec import NO_PARTITIONS, Partitions
+from odradek.broker.coordinators.groups.assignment.epoch_group import MemberTimers
 from odradek.broker.coordinators.groups.assignment.metadata import TopicsView
 from odradek.broker.coordinators.groups.assignment.model import (
     STATIC_LEAVE_EPOCH,
@@ -20,20 +21,17 @@ from odradek.broker.coordinators.groups.assignment.model import (
     MemberState,
     Subscription,
 )
-from odradek.broker.coordinators.groups.assignment.timers import MemberTimers
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.consumer import assigning, membership
 from odradek.broker.coordinators.groups.consumer.assigning import MayDescribe, prepare_assignment
-from odradek.broker.coordinators.groups.consumer.changes import SetCurrent, SetMember, SetTargetEpoch
-from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig
+from odradek.broker.coordinators.groups.consumer.changes import SetCurrent, SetMember, SetTargetEpoch, Update
+from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig, GroupOverrides
 from odradek.broker.coordinators.groups.consumer.describe import ConsumerGroupDescription, describe
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup, Done
 from odradek.broker.coordinators.groups.consumer.membership import require_sender
 from odradek.broker.coordinators.groups.consumer.migration import Migration
-from odradek.broker.coordinators.groups.consumer.overrides import GroupOverrides
 from odradek.broker.coordinators.groups.consumer.reconciliation import reconcile
 from odradek.broker.coordinators.groups.consumer.requests import HeartbeatCallback, HeartbeatRequest, HeartbeatResult
-from odradek.broker.coordinators.groups.consumer.update import Update
 from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from enum import Enum
 
 from odradek.broker.coordinators.groups.assignment.assignors.spec import Partitions, TopicIdPartition
 from odradek.broker.coordinators.groups.assignment.epoch_group import Done as Done
@@ -16,14 +17,33 @@ from odradek.broker.coordinators.groups.assignment.model import (
     Subscription,
     TopicMetadata,
 )
-from odradek.broker.coordinators.groups.committer import Committer
-from odradek.broker.coordinators.groups.consumer.states import ConsumerGroupState
 from odradek.broker.coordinators.groups.group import Group, GroupBase, GroupType
-from odradek.broker.coordinators.groups.group_offsets import commit_timestamp
+from odradek.broker.coordinators.groups.group_offsets import Committer, commit_timestamp
 from odradek.broker.coordinators.groups.records import keys
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock
+
+
+class ConsumerGroupState(Enum):
+    """A state and its name on the wire.
+
+    Nothing sets them: each follows from what the group holds, the first row that fits.
+
+    | state | when |
+    |---|---|
+    | Dead | unloaded, deleted or replaced |
+    | Empty | no members |
+    | Assigning | the group's epoch is ahead of the target assignment's |
+    | Reconciling | a member is not STABLE at the epoch of the target assignment |
+    | Stable | else |
+    """
+
+    EMPTY = "Empty"
+    ASSIGNING = "Assigning"
+    RECONCILING = "Reconciling"
+    STABLE = "Stable"
+    DEAD = "Dead"
 
 
 class ConsumerGroup(GroupBase, EpochGroup):

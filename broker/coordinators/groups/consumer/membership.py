@@ -9,9 +9,8 @@ from dataclasses import replace
 
 from odradek.broker.coordinators.groups.assignment.assignors.spec import Partitions
 from odradek.broker.coordinators.groups.assignment.model import STATIC_LEAVE_EPOCH, CurrentAssignment
-from odradek.broker.coordinators.groups.consumer.changes import SetCurrent, SetMember, SetTarget
+from odradek.broker.coordinators.groups.consumer.changes import SetCurrent, SetMember, SetTarget, Update
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
-from odradek.broker.coordinators.groups.consumer.update import Update
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 

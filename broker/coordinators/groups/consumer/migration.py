@@ -30,6 +30,7 @@ from odradek.broker.coordinators.groups.consumer.changes import (
     SetTarget,
     SetTargetEpoch,
     SetTopics,
+    Update,
 )
 from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.coordinators.groups.consumer.embedded import (
@@ -39,7 +40,6 @@ from odradek.broker.coordinators.groups.consumer.embedded import (
     encode_assignment,
 )
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
-from odradek.broker.coordinators.groups.consumer.update import Update
 from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.coordinators.groups.records import values
 from odradek.broker.coordinators.groups.records.writer import Entry, GroupWriter

@@ -10,12 +10,15 @@ from operator import itemgetter
 
 from odradek.broker.coordinators.append_errors import Caller, told
 from odradek.broker.coordinators.coordinator_log import VerifiedAppend
-from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.group import GroupBase
-from odradek.broker.coordinators.groups.group_offsets import CommittedOffset, OffsetAndMetadata
-from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
-from odradek.broker.coordinators.groups.meters import GroupMeters
+from odradek.broker.coordinators.groups.group_offsets import (
+    CommittedOffset,
+    Committer,
+    OffsetAndMetadata,
+    TransactionalProducer,
+)
+from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager, GroupMeters
 from odradek.broker.coordinators.groups.records.commit_series import SeriesOffsets
 from odradek.broker.coordinators.groups.records.writer import GroupWriter, OffsetsWrite
 from odradek.log.topic_partition import TopicPartition

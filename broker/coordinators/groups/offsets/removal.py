@@ -10,8 +10,7 @@ from odradek.broker.coordinators.groups.assignment.metadata import NoTopics
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.group import GroupBase, GroupType
 from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
-from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
-from odradek.broker.coordinators.groups.meters import GroupMeters
+from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager, GroupMeters
 from odradek.broker.coordinators.groups.offsets.topic_ids import OffsetTest, TopicIds
 from odradek.broker.coordinators.groups.records import keys
 from odradek.broker.coordinators.groups.records.writer import GroupWriter

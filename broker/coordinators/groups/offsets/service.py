@@ -9,9 +9,8 @@ from typing import NamedTuple
 
 from odradek.broker.config.kafka4 import never
 from odradek.broker.coordinators.coordinator_log import VerifiedAppend
-from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
 from odradek.broker.coordinators.groups.group import GroupBase
-from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata, TransactionalProducer
 from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.coordinators.groups.offsets.commits import Commit, OffsetCommits, Offsets, Results
 from odradek.broker.coordinators.groups.offsets.removal import OffsetRemoval

@@ -8,15 +8,13 @@ from typing import Any
 
 from odradek.broker.config.kafka4 import never
 from odradek.broker.coordinators.append_errors import Caller, told
-from odradek.broker.coordinators.coordinator_log import CoordinatorLog, VerifiedAppend, VerifyingLog, Write
+from odradek.broker.coordinators.coordinator_log import CoordinatorLog, VerifiedAppend, VerifyingLog, Write, in_batches
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
-from odradek.broker.coordinators.groups.committer import TransactionalProducer
 from odradek.broker.coordinators.groups.config import GroupConfig
-from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata, TransactionalProducer
 from odradek.broker.coordinators.groups.records import keys, values
 from odradek.broker.coordinators.groups.records.commit_series import SeriesOffsets
 from odradek.broker.coordinators.groups.records.offset_batches import offsets_batch
-from odradek.broker.coordinators.tombstones import in_batches
 from odradek.broker.internal_topic_names import partition_for
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition

@@ -13,8 +13,7 @@ from functools import partial
 from typing import TypeVar
 
 from odradek.broker.config.keys.versions import MetadataVersion
-from odradek.broker.replication.follower.fetch_state import PartitionFetchState, ReplicaState
-from odradek.broker.replication.follower.fetch_states import Wanted
+from odradek.broker.replication.follower.fetch_states import PartitionFetchState, ReplicaState, Wanted
 from odradek.broker.replication.follower.followed import Followed, SupersededError
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.truncation.copies import Copies

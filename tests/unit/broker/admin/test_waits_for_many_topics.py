@@ -5,7 +5,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from odradek.broker.admin.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics
+from odradek.broker.admin.topics import DelayedCreatePartitions, DelayedDeleteTopics
 from odradek.network.protocol.errors import ErrorCode
 
 NAMES = [f"t{number}" for number in range(30)]

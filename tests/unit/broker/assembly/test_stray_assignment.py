@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from odradek.broker.assembly.stray_assignment import find_assignment
+from odradek.broker.assembly.deletion_checks import find_assignment
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.znodes import paths

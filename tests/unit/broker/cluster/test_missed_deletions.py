@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.broker.assembly.coordinators.topic_registry import WAIT_MS, ZooKeeperTopics
+from odradek.broker.assembly.coordinators.groups import WAIT_MS, ZooKeeperTopics
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.cluster.missed_deletions import RETRY_MS, MissedDeletions
 from odradek.controller.zk.client import ZkClient

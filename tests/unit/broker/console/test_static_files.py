@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from odradek.broker.console.static_files import StaticFiles
+from odradek.broker.console.room import StaticFiles
 from odradek.broker.monitoring.http.messages import HttpRequest
 from tests.support.paths import ROOT
 

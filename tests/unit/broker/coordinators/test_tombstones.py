@@ -1,6 +1,6 @@
 """Batches of tombstones within a topic's size limit."""
 
-from odradek.broker.coordinators.tombstones import in_batches
+from odradek.broker.coordinators.coordinator_log import in_batches
 
 
 def test_batches_are_filled_in_order_and_never_empty():

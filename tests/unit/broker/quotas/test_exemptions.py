@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.quotas.manager import Quotas
 from odradek.broker.replication.leader.isolation import Isolation

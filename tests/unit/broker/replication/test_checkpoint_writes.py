@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.log.files.checkpoint import (
     CLEANER_CHECKPOINT,

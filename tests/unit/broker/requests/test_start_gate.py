@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from odradek.broker.requests.registry import HANDLERS
 from odradek.broker.requests.start_gate import HOLD_MS, StartGate
 from odradek.network.protocol.api import ApiKey

@@ -8,9 +8,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.assembly.tokens import expire_tokens_on_election
-from odradek.broker.security.delegation_tokens import TokenManager, shown_to
-from odradek.broker.security.token import Principal, Token, decode, encode, hmac_of, password_of
+from odradek.broker.assembly.security import expire_tokens_on_election
+from odradek.broker.security.delegation_tokens import (
+    Principal,
+    Token,
+    TokenManager,
+    decode,
+    encode,
+    hmac_of,
+    password_of,
+    shown_to,
+)
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.sasl.scram import ScramClient, ScramServer
 from odradek.network.sasl.scram_credential import SHA_512

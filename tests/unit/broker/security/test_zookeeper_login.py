@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from odradek.broker.config.keys.definition import ConfigError
-from odradek.broker.security.zookeeper_login import zookeeper_login
+from odradek.broker.security.zookeeper_options import zookeeper_login
 
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 LOGIN = {"sasl_options": {"mechanism": "DIGEST-MD5", "username": "u", "password": "p"}}

@@ -17,7 +17,7 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.coordinators.batch_verification import Question
 from odradek.broker.coordinators.transactions.verifier import TransactionVerifier
 from odradek.broker.monitoring.metrics import MetricsRegistry
-from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.isr.alter_partition import AlterPartitionManager
 from odradek.broker.replication.isr.state import LeaderAndIsr, LeaderRecoveryState

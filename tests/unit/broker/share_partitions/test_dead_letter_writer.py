@@ -4,14 +4,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.assembly.coordinators.dead_letters import make_dead_letter_writer
+from odradek.broker.assembly.coordinators.share_state import make_dead_letter_writer
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.share_settings import ShareGroupSettings
 from odradek.broker.coordinators.internal_topic import read_batches
 from odradek.broker.coordinators.share.outbox import RETRY_TIMEOUT_MS
 from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.share_partitions.dead_letters import dead_letter_metrics
+from odradek.broker.share_partitions.dead_letters import writer as dead_letter_metrics
 from odradek.broker.share_partitions.dead_letters.letters import Cause, DeadLetters
 from odradek.log.errors import StorageError
 from odradek.log.records.batch import RecordBatch

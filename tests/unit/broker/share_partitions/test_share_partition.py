@@ -8,8 +8,8 @@ from collections import Counter
 import pytest
 
 from odradek.broker.config.keys.share_group import OffsetReset
-from odradek.broker.coordinators.share.batches import merge
 from odradek.broker.coordinators.share.persister import RecordState, StateBatch
+from odradek.broker.coordinators.share.shard import merge
 from odradek.broker.share_partitions.dead_letters.letters import Cause
 from odradek.broker.share_partitions.manager import SWEEP_MS
 from odradek.broker.share_partitions.record_states import FINAL

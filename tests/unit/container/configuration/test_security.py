@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.security.zookeeper_login import zookeeper_login
+from odradek.broker.security.zookeeper_options import zookeeper_login
 from odradek.broker.security.zookeeper_tls import zookeeper_tls
 from odradek.container.configuration.planning import write_files
 from odradek.container.plan import RefusedError

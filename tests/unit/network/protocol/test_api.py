@@ -7,7 +7,7 @@ import pkgutil
 
 import pytest
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol import messages
 from odradek.network.protocol.api import API, ApiKey

@@ -9,8 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.config.dynamic.password_encoder import PasswordEncoder, PasswordError
-from odradek.broker.config.dynamic.stored_passwords import PasswordRotation, StoredPasswords, is_password
+from odradek.broker.config.dynamic.stored_passwords import (
+    PasswordEncoder,
+    PasswordError,
+    PasswordRotation,
+    StoredPasswords,
+    is_password,
+)
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.controller.zk.znodes.access import ControllerMovedError

@@ -26,8 +26,9 @@ def test_nothing_is_decoded_while_the_permissions_cannot_be_checked(tmp_path):
 def test_a_broker_imports_only_what_it_needs():
     script = (
         "import sys, odradek.broker.assembly.console\n"
-        "assert 'odradek.broker.console.schemas' not in sys.modules\n"
+        "assert 'odradek.broker.console.api.schemas' not in sys.modules\n"
         "import odradek.broker.console.api.schemas\n"
-        "assert sys.modules.keys().isdisjoint(['odradek.schemas.registry.admin', 'odradek.schemas.registry.text', 'fastavro'])\n"
+        "heavy = ['odradek.schemas.registry.admin', 'odradek.schemas.registry.text', 'fastavro']\n"
+        "assert sys.modules.keys().isdisjoint(heavy)\n"
     )
     subprocess.run([sys.executable, "-c", script], check=True, timeout=120)

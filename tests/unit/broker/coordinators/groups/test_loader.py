@@ -9,7 +9,7 @@ import pytest
 
 from odradek.broker.coordinators.groups import loader
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
-from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
+from odradek.broker.coordinators.groups.group_offsets import Committer, TransactionalProducer
 from odradek.timer.clock import ManualClock
 from tests.support.golden_offsets import FOLDERS, batches_of, golden
 from tests.support.groups import Coordinator, partition

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.api import import_handlers
 from odradek.broker.coordinators.share import records
 from odradek.broker.coordinators.share.config import ShareCoordinatorConfig
 from odradek.broker.coordinators.share.coordinator import ShareCoordinator

@@ -5,8 +5,8 @@ from itertools import groupby
 
 import pytest
 
-from odradek.broker.coordinators.share.batches import merge
 from odradek.broker.coordinators.share.persister import StateBatch
+from odradek.broker.coordinators.share.shard import merge
 
 
 def as_batches(ranks):

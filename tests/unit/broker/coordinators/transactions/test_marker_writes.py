@@ -7,8 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.broker.api import write_txn_markers
-from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
-from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata, TransactionalProducer
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.leader.isr_changes import update_follower
 from odradek.broker.replication.partition import Partition

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from odradek.broker.coordinators.groups.consumer import regex
-from odradek.broker.monitoring.telemetry.match import MatchError, matches, parse_match
+from odradek.broker.monitoring.telemetry.subscriptions import MatchError, matches, parse_match
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 ID = "client_id"

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek.broker.replication.follower.connection import LeaderConnection
+from odradek.broker.replication.follower.leader_endpoint import LeaderConnection
 from odradek.network.client.connection import ConnectionFailed, RequestTimedOut
 from odradek.network.protocol.header import RequestHeader, encode_response
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData

@@ -8,9 +8,14 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.replication.follower.fetch_session_client import FetchSessionClient
-from odradek.broker.replication.follower.fetch_state import PartitionFetchState, ReplicaState
-from odradek.broker.replication.follower.fetch_states import LOOK_AT_ALL_MS, FetchStates, Wanted
+from odradek.broker.replication.follower.fetch_states import (
+    LOOK_AT_ALL_MS,
+    FetchStates,
+    PartitionFetchState,
+    ReplicaState,
+    Wanted,
+)
+from odradek.broker.replication.follower.session import FetchSessionClient
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.broker.requests.fetch_session_cache import PartitionKey
 from odradek.log.topic_partition import TopicPartition

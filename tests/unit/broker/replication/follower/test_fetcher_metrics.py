@@ -6,7 +6,7 @@ import pytest
 
 from odradek.broker.monitoring.http.exposition import Exposition
 from odradek.broker.monitoring.metrics import MetricsRegistry
-from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import PartitionData

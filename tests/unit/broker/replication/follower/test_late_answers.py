@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FollowerSide, ReplicaFetcher
 from odradek.broker.replication.follower.truncation.histories import set_history
 from odradek.broker.replication.results import EpochEndOffset

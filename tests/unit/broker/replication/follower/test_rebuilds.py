@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.results import EpochEndOffset

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from odradek.broker.replication.follower import wire
-from odradek.broker.replication.follower.session import Session
+from odradek.broker.replication.follower import quick_leader
+from odradek.broker.replication.follower.session import FetchSessionClient
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_response
@@ -14,7 +14,7 @@ from tests import sized
 from tests.support.versions import versions_of
 
 NAMES = {bytes([number]) * 16: f"t{number}" for number in range(1, 4)}
-VERSIONS = versions_of(fetch.FetchRequest, wire.FIRST_VERSION)
+VERSIONS = versions_of(fetch.FetchRequest, quick_leader.FIRST_VERSION)
 
 
 def some_partitions(random):
@@ -26,7 +26,7 @@ def some_partitions(random):
 def test_a_request_has_the_bytes_of_its_message(version):
     random = Random(version)
     for _ in range(sized.count(30)):
-        session, numbers = Session("follower"), [random.randrange(-1, 1 << 31) for _ in range(7)]
+        session, numbers = FetchSessionClient("follower"), [random.randrange(-1, 1 << 31) for _ in range(7)]
         session.id, session.epoch = numbers[3:5]
         wanted = {
             TopicPartition(NAMES[topic_id], n): FetchPartitionData(topic_id, *random.sample(numbers, 5))
@@ -36,7 +36,7 @@ def test_a_request_has_the_bytes_of_its_message(version):
         message = session.message(wanted, {})
         message.max_wait_ms, message.min_bytes, message.max_bytes = numbers[:3]
         message.replica_state = fetch.ReplicaState(replica_id=abs(numbers[5]), replica_epoch=numbers[6])
-        encoded = wire.encode_request(numbers[:3], numbers[3:5], (abs(numbers[5]), numbers[6]), wanted)
+        encoded = quick_leader.encode_request(numbers[:3], numbers[3:5], (abs(numbers[5]), numbers[6]), wanted)
         assert encoded == message.encode(version)
 
 
@@ -68,7 +68,7 @@ def test_a_response_is_read_as_the_codec_reads_it_or_is_left_to_the_codec(versio
         if is_damaged := random.random() < 0.6:
             frame[random.choice((random.randrange(min(len(frame), 80)), -1, -2))] = random.choice((0, 1, 2, 128, 255))
             del frame[len(frame) - random.choice((0, 0, 0, 1, 3)) :]
-        parsed = wire.parse_response(memoryview(frame), 7, NAMES)
+        parsed = quick_leader.parse_response(memoryview(frame), 7, NAMES)
         assert parsed is not None or is_damaged
         if parsed is not None:
             response = decode_response(header, frame)
@@ -84,4 +84,7 @@ def test_a_response_is_read_as_the_codec_reads_it_or_is_left_to_the_codec(versio
 def test_a_divergence_is_left_to_the_codec():
     data = fetch.PartitionData(records=b"", diverging_epoch=fetch.EpochEndOffset(epoch=1, end_offset=2))
     response = fetch.FetchResponse(responses=[fetch.FetchableTopicResponse(topic_id=min(NAMES), partitions=[data])])
-    assert wire.parse_response(memoryview(encode_response(RequestHeader(1, 17, 7), response))[4:], 7, NAMES) is None
+    assert (
+        quick_leader.parse_response(memoryview(encode_response(RequestHeader(1, 17, 7), response))[4:], 7, NAMES)
+        is None
+    )

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from odradek.broker.replication.health.backlog import Backlog
+from odradek.broker.replication.health.full_disks import Backlog
 from odradek.log.directory.watch import DiskWatch
 from odradek.network.protocol.replica_tags import DiskNotice
 from odradek.timer.clock import ManualClock

@@ -4,8 +4,7 @@ from random import Random
 
 import pytest
 
-from odradek.broker.replication.leader.deadlines import FOREVER_NS, Signs, deadlines_of, updated
-from odradek.broker.replication.leader.follower_signs import NEVER_NS
+from odradek.broker.replication.leader.deadlines import FOREVER_NS, NEVER_NS, Signs, deadlines_of, updated
 
 S = 10**9
 

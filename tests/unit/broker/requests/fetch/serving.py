@@ -4,10 +4,9 @@ from types import SimpleNamespace
 
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.leader.isolation import Isolation
-from odradek.broker.requests.bounds import Bounds
 from odradek.broker.requests.fetch.admission import serve
 from odradek.broker.requests.fetch.wire import of_message
-from odradek.broker.requests.fetch_session_cache import SessionCache
+from odradek.broker.requests.fetch_session_cache import Bounds, SessionCache
 from odradek.broker.security.authorization import ResourceType
 from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition

@@ -8,7 +8,7 @@ import pytest
 
 from odradek.broker.replication.leader import partition_reads
 from odradek.broker.replication.waiting.reader import Subscription
-from odradek.broker.requests import bounds
+from odradek.broker.requests import fetch_session_cache
 from odradek.broker.requests.conversion_queue import run_at_once
 from odradek.broker.requests.fetch_session_cache import NUM_SHARDS
 from odradek.log.partition.local import newest
@@ -154,7 +154,7 @@ def test_a_reader_ends_with_its_connection_or_session_and_needs_no_garbage_colle
 
 
 def test_a_connection_without_room_reads_everything(server, reads, monkeypatch):
-    monkeypatch.setattr(bounds, "MAX_SUBSCRIPTIONS", PARTITIONS + 1)
+    monkeypatch.setattr(fetch_session_cache, "MAX_SUBSCRIPTIONS", PARTITIONS + 1)
     first, second = Link(), Link()
     for link in (first, second, first, second):
         send(server, link)
@@ -165,7 +165,7 @@ def test_a_connection_without_room_reads_everything(server, reads, monkeypatch):
 
 
 def test_a_connection_without_room_still_gets_its_records_converted(server, monkeypatch):
-    monkeypatch.setattr(bounds, "MAX_SUBSCRIPTIONS", 0)
+    monkeypatch.setattr(fetch_session_cache, "MAX_SUBSCRIPTIONS", 0)
     server.context.run_conversion, link = run_at_once, Link()
     server.write(0)
     topics = [FetchTopic(topic="t", partitions=[FetchPartition(partition_max_bytes=1 << 20)])]

@@ -12,8 +12,8 @@ from odradek.broker.replication.leader.awaited_followers import AwaitedFollowers
 from odradek.broker.replication.leader.fetch_reads import read_entries
 from odradek.broker.replication.leader.isr_changes import maybe_shrink_isr
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
-from odradek.broker.replication.waiting.enough import has_enough
-from odradek.broker.requests import bounds
+from odradek.broker.replication.waiting.reader import has_enough
+from odradek.broker.requests import fetch_session_cache
 from odradek.broker.requests.fetch.readers import ANY_CLIENT, params_of
 from odradek.broker.requests.fetch.wire import of_message
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
@@ -257,7 +257,7 @@ class Events:
 @pytest.mark.parametrize("seed", sized.seeds(30, always=(0, 1, 2, 5, 25)))
 def test_every_kind_of_change_with_waiting_fetches(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(AwaitedFollowers, "expect", lambda *_: [])  # it shortens waits, which has its own test
-    monkeypatch.setattr(bounds, "MAX_SUBSCRIPTIONS", 8 if seed % 3 == 2 else 1000)
+    monkeypatch.setattr(fetch_session_cache, "MAX_SUBSCRIPTIONS", 8 if seed % 3 == 2 else 1000)
     random, server, seen = Random(seed), Server(tmp_path, PARTITIONS), Counter()
     events = Events(server, random)
     for number in range(PARTITIONS):

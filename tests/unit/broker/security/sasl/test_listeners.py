@@ -12,8 +12,7 @@ import pytest
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listener_values import ListenerValues, Proposed
-from odradek.broker.security.listener_trial import ListenerTrial
-from odradek.broker.security.listeners import ListenerSecurity
+from odradek.broker.security.listeners import ListenerSecurity, ListenerTrial
 from odradek.broker.security.peers import PeerSecurity
 from odradek.broker.security.sasl.jaas_sources import JaasSources
 from odradek.broker.security.sasl.jwks import KeySet

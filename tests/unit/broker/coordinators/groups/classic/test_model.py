@@ -12,7 +12,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.classic.requests import JoinResult, LeavingMember, SyncResult
 from odradek.broker.coordinators.groups.classic.states import GroupState
-from odradek.broker.coordinators.groups.committer import Committer
+from odradek.broker.coordinators.groups.group_offsets import Committer
 from odradek.network.protocol.errors import ErrorCode as E
 from tests import sized
 from tests.support.groups import Answer, Coordinator, partition

@@ -9,8 +9,8 @@ import pytest
 from odradek.broker.coordinators.groups.assignment.assignors.spec import Members, PartitionCounts, Partitions
 from odradek.broker.coordinators.groups.assignment.model import MemberState
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
-from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
-from odradek.broker.coordinators.groups.consumer.states import ConsumerGroupState
+from odradek.broker.coordinators.groups.consumer.group import ConsumerGroupState
+from odradek.broker.coordinators.groups.group_offsets import Committer, TransactionalProducer
 from odradek.broker.coordinators.groups.records import keys
 from odradek.log.records.record import BatchBuilder
 from odradek.network.protocol.errors import ApiError

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from odradek.broker.coordinators.groups.classic.requests import LeavingMember
-from odradek.broker.coordinators.groups.committer import Committer
 from odradek.broker.coordinators.groups.consumer.config import MigrationPolicy
+from odradek.broker.coordinators.groups.group_offsets import Committer
 from odradek.network.protocol.errors import ErrorCode as E
 from tests.support.consumer_groups import CONFIG, Client, consumer_coordinator, group_of
 from tests.support.groups import subscription

@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from odradek.broker.config.group_config import HEARTBEAT_INTERVAL_MS, SESSION_TIMEOUT_MS
-from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig
-from odradek.broker.coordinators.groups.consumer.overrides import GroupOverrides
+from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig, GroupOverrides
 from odradek.controller.zk.znodes import paths
 
 

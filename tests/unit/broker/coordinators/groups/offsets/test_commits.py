@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
+from odradek.broker.coordinators.groups.group_offsets import Committer, TransactionalProducer
 from odradek.network.protocol.errors import ErrorCode as E
 from tests.support.groups import Coordinator, partition
 from tests.support.offset_stores import Store

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from odradek.broker.coordinators.groups.classic.requests import LeavingMember
-from odradek.broker.coordinators.groups.committer import Committer
+from odradek.broker.coordinators.groups.group_offsets import Committer
 from odradek.network.protocol.errors import ErrorCode as E
 from tests.support.consumer_groups import Client, consumer_coordinator
 from tests.support.groups import Coordinator, partition

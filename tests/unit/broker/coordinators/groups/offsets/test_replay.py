@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from odradek.broker.coordinators.groups.committer import Committer
+from odradek.broker.coordinators.groups.group_offsets import Committer
 from odradek.network.protocol.errors import ErrorCode as E
 from tests import sized
 from tests.support.groups import partition

@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.broker.coordinators.groups.committer import Committer, TransactionalProducer
 from odradek.broker.coordinators.groups.group import GroupBase
+from odradek.broker.coordinators.groups.group_offsets import Committer, TransactionalProducer
 from odradek.network.protocol.errors import ErrorCode as E
 from tests.support.groups import Coordinator, partition, subscription
 from tests.support.offset_stores import Store

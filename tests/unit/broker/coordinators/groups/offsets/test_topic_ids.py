@@ -7,8 +7,7 @@ import threading
 
 import pytest
 
-from odradek.broker.coordinators.groups.committer import Committer
-from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
+from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata
 from odradek.broker.coordinators.groups.lag.consumer_groups import LagMeasurement
 from odradek.broker.coordinators.groups.offsets.topic_ids import TopicIds
 from odradek.network.protocol.messages.offset_commit_value import OffsetCommitValue
