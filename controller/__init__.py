@@ -1,1 +1,4 @@
-"""Layer 2: ZooKeeper access, election, the event thread, state machines, broker channels."""
+"""The controller, which one broker of a cluster runs, and all access to ZooKeeper (`zk/`).
+
+`controller.py` is its election and its term, `context.py` what it knows, and `incoming_requests.py` what it answers.
+"""

@@ -1,9 +1,8 @@
 """The controller: elected among the brokers, it decides who leads which partition and tells everyone.
 
 Every broker runs this. All work happens in events on one thread; ZooKeeper watches, broker answers and request
-handlers only enqueue. What there is to do stands in `topic_changes`, `topic_deletion`,
-`broker_changes`, `isr_changes`, `reassignment`, `election_requests` and `features`; the two state machines are executed
-for all of them.
+handlers only enqueue. What the events do stands in `brokers/`, `topics/`, `partitions/` and `features.py`; the two
+state machines are executed for all of them.
 """
 
 from __future__ import annotations

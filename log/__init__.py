@@ -1,1 +1,4 @@
-"""Layer 1: record batches, segments, indexes, partition logs, recovery, cleaner, log manager."""
+"""A broker's storage, from the bytes of a record batch to the logs of all its partitions.
+
+`records/` has the format, `segments/` the files, `partition/` one log and `management/` all of them.
+"""

@@ -1,6 +1,6 @@
 """Exceptions of the log package.
 
-Each carries the name of the Kafka error that answers it (`error_name`), so that an upper floor can turn it into an
+Each carries the name of the Kafka error that answers it (`error_name`), so that an upper layer can turn it into an
 error code without this package knowing the protocol.
 """
 

@@ -1,1 +1,1 @@
-"""Layer 0: clock, timing wheel, timer, delayed operations and purgatory, scheduler."""
+"""Time, threads and chance for all other packages: the clock, timers, purgatories, the scheduler and workers."""

@@ -1,4 +1,4 @@
-"""What lower floors record metrics with; the registry behind it is handed in.
+"""What lower layers record metrics with; the registry behind it is handed in.
 
 Group, type, name and tags are those of Kafka's metrics (``kafka.server:type=BrokerTopicMetrics,name=...``).
 """

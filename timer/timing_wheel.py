@@ -6,7 +6,7 @@ at which they are due, and each enters it once a lap, so the heap holds at most 
 bucket of a coarse level falls due, its tasks are put back and land in finer levels, or are due themselves.
 
 Idea: G. Varghese, A. Lauck, "Hashed and Hierarchical Timing Wheels", SOSP 1987. Nothing here locks or asks the time:
-see `timer.timer`.
+see `timer.py`.
 """
 
 from collections.abc import Iterator

@@ -47,7 +47,7 @@ def elect_offline(
 
 
 def elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool, record_recovery: bool) -> Election:
-    """For a partition without a leader, whose replicas report on their logs: see `_eligibility`.
+    """For a partition without a leader, whose replicas report on their logs: see `eligibility.py`.
 
     An unclean election takes the best of the online replicas. Only a forced one does not wait for their reports.
     """

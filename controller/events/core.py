@@ -1,4 +1,4 @@
-"""What the rooms of the controller share: the context, the state machines, the batch and ZooKeeper."""
+"""What the parts of the controller share: the context, the state machines, the batch and ZooKeeper."""
 
 from __future__ import annotations
 

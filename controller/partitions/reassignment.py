@@ -7,7 +7,7 @@ The whole state of a move is in the topic's znode, so any controller can go on w
 * A (while T is not in the ISR): the leader epoch is raised, LeaderAndIsr goes to O and, as new, to the adding ones.
 * B (once T is in the ISR): adding replicas are online; the assignment in memory is T; a new leader is elected if the
   current one is not in T or is dead, else the leader epoch is raised; removing replicas leave the ISR and are deleted;
-  last, the topic's znode gets T. A live leader that is replaced drains first (`_drains.py`).
+  last, the topic's znode gets T. A live leader that is replaced drains first (`controller/events/drains.py`).
 
 The partitions of one event go through each step together, since a step rewrites a whole topic's znode or makes every
 broker copy its metadata.

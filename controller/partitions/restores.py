@@ -1,6 +1,6 @@
 """Voids the partition states of a ZooKeeper that has gone back to a backup. Event thread only.
 
-A voided partition has no leader until its replicas have been compared (`_eligibility.py`).
+A voided partition has no leader until its replicas have been compared (`controller/elections/eligibility.py`).
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""ZooKeeper access: one session, Kafka's znode paths and payloads, and typed operations over them."""
+"""ZooKeeper: the session, typed operations on Kafka's znodes (`client.py`), and an embedded server."""

@@ -1,6 +1,6 @@
 """ZooKeeper requests and responses as plain values.
 
-Everything above the session speaks in these, so that a session can be the real one (`kazoo_session`) or a model of
+Everything above the session speaks in these, so that a session can be the real one (`kazoo/`) or a model of
 ZooKeeper in the same process.
 """
 

@@ -1,6 +1,6 @@
 """What the layers above need of a ZooKeeper session, the handlers it calls, and its errors.
 
-The session itself, and what happens when it expires: `kazoo_session.py`; what the controller then does:
+The session itself, and what happens when it expires: `kazoo/session.py`; what the controller then does:
 `controller/controller.py`."""
 
 from __future__ import annotations

@@ -39,7 +39,7 @@ def delete_old_segments(log: PartitionLog, *, _is_requested: bool = False) -> in
 
 
 def remove_below_start(log: PartitionLog) -> int:
-    """Delete the segments below the recorded start, or set them aside (`_returned.py`). Raises `StorageError`."""
+    """Delete the segments below the recorded start, or set them aside (`returned.py`). Raises `StorageError`."""
     with log.io(f"removing segments below the start of {log.topic_partition}"):
         if log.start.passed:
             if log.is_future:

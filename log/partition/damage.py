@@ -1,4 +1,4 @@
-"""Changes of a log's missing ranges (`_missing.py`), and the record of those that are damage.
+"""Changes of a log's missing ranges (`missing.py`), and the record of those that are damage.
 
 | To | Use |
 |---|---|
@@ -9,7 +9,7 @@
 | Check a segment and change nothing | `_scrubbing.inspect_segment(log, base_offset)` |
 | Be told of a change | Append to `log.env.damage_listeners`, which get the partition. Loading announces nothing |
 
-Both checks return a `_segment_check.SegmentCheck`, with the damage and the intact byte ranges. Only records count as
+Both checks return a `SegmentCheck`, with the damage and the intact byte ranges. Only records count as
 damage: files that are derived from them are rebuilt on the spot. A check closes a damaged active segment, and a lost
 segment is replaced by an empty one, so damage lies in a closed segment that is in the log.
 

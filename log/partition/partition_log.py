@@ -1,7 +1,7 @@
 """The log of one partition: what `UnifiedLog` is in Kafka.
 
 It joins the files (`LocalLog`), the leader epochs, the producers and the offsets that bound what readers may see.
-This module appends and reads; `log.partition` has the offsets, the flushes and the shared state.
+This module appends and reads; `offsets.py`, `durability.py` and `state.py` have the rest.
 
 Changes happen under `lock`; reads do not take it. An `OSError` anywhere takes the log directory offline (through
 `LogEnvironment.on_io_error`) and is raised as `StorageError`; a read for which there is no descriptor is only raised.
@@ -46,7 +46,7 @@ _LOG_END, _TXN_COMMITTED = FetchIsolation.LOG_END, FetchIsolation.TXN_COMMITTED
 
 
 class PartitionLog(LogOffsets, LogDurability):
-    """Made by `log.management.loader.open_log`, which reads or creates the directory."""
+    """Made by `open_log` of `log/recovery/loader.py`, which reads or creates the directory."""
 
     __slots__ = ()
 

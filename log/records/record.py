@@ -67,7 +67,7 @@ def iter_records(batch: RecordBatch | SupportsRecords, limit: int = DECOMPRESSIO
     """The records of a batch, in order, of any codec and format. The checksum is not looked at.
 
     Raises InvalidRecordError when the records break the format (a declared length that does not fit, bytes left over),
-    and what `log.records.compression.decompress` raises. `limit` bounds the decompressed size in bytes.
+    and what `codecs.decompress` raises. `limit` bounds the decompressed size in bytes.
     """
     if not isinstance(batch, RecordBatch):
         return batch.iter_records(limit)
@@ -75,7 +75,7 @@ def iter_records(batch: RecordBatch | SupportsRecords, limit: int = DECOMPRESSIO
 
 
 def record_bytes(batch: RecordBatch, limit: int = DECOMPRESSION_LIMIT) -> bytes:
-    """The plain record bytes of a batch. Raises as `log.records.compression.decompress`."""
+    """The plain record bytes of a batch. Raises as `codecs.decompress`."""
     if not batch.attributes & CODEC_MASK:
         return bytes(batch.payload)
     return decompress(batch.codec, batch.payload, limit)

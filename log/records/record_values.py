@@ -11,7 +11,7 @@ from odradek.log.records.varint import decode_varint
 def record_values(batch: RecordBatch, null: bytes) -> list[bytes]:
     """Each value in order, with `null` for a null value.
 
-    Raises as `log.records.record.iter_records`, but does not look into deltas and headers. The lengths of one and two
+    Raises as `iter_records`, but does not look into deltas and headers. The lengths of one and two
     bytes are decoded inline: a call for each would double the time.
     """
     data = record_bytes(batch) if batch.record_count or batch.payload else b""

@@ -1,4 +1,4 @@
-"""What a scan has found in a batch, as bits. They are facts: `_batch_checks` decides what follows from them.
+"""What a scan has found in a batch, as bits. They are facts: `validation/` decides what follows from them.
 
 `walk.c` has the same values.
 """

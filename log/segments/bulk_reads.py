@@ -11,7 +11,7 @@ from odradek.log.segments.file_records import FileRecords
 
 
 def scan_file(records: FileRecords, positions: range, offsets: range, depth: int, read_bytes: int) -> Iterator[Scan]:
-    """The batches within `positions`, up to the last whole one. Raises OSError, and as `log.records._bulk.scan`."""
+    """The batches within `positions`, up to the last whole one. Raises OSError, and as `bulk.scan`."""
     file, position, need = records.open(), positions.start, MIN_SIZE_FOR_MAGIC
     while need <= positions.stop - position:
         wanted = min(max(read_bytes, need), positions.stop - position)

@@ -1,1 +1,1 @@
-"""Reading files of a data directory apart from a broker."""
+"""What `odradek log dump` and `odradek log verify` find in the files of a data directory, without a broker."""

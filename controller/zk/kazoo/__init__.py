@@ -1,1 +1,1 @@
-"""The ZooKeeper session of `zk/session.py`, built on the library kazoo."""
+"""The ZooKeeper session of `controller/zk/session.py`, built on the library kazoo."""

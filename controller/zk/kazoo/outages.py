@@ -13,7 +13,7 @@ from odradek.timer.news import News, of_error
 logger = logging.getLogger("controller.zk.kazoo_log")
 
 _HANDSHAKE = "handshake"
-# Lines of kazoo that stand here or in `kazoo_handle` with an address or a session, or that say nothing new.
+# Lines of kazoo that stand here or in `handle.py` with an address or a session, or that say nothing new.
 _TOLD_BETTER = (
     "Connection dropped: %s",
     "Connection time-out: %s",

@@ -1,7 +1,7 @@
 """The bytes that were appended last to a log, which its followers and consumers share instead of reading the file.
 
 They are kept only if a reader was waiting for them, and for no longer than a read of the file would go unchecked
-(`_read_checks.py`). Any change but an append or a watermark drops them, so they are always of the active segment.
+(`read_checks.py`). Any change but an append or a watermark drops them, so they are always of the active segment.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 | The bytes | Check |
 |---|---|
 | Were appended since another read of the log, in the last two seconds | None |
-| Were appended or verified in the last 20 seconds (`files/_checked.py`) | That they are still in the page cache |
+| Were appended or verified in the last 20 seconds (`log/segments/checked.py`) | That they are still in the page cache |
 | Are asked for again, as by a reader that has rejected them; once in five seconds for each log | All |
 | Any others | All: the checksums, and the header fields that these do not cover |
 

@@ -2,7 +2,7 @@
 
 Written: gzip one member; snappy in the xerial stream framing; lz4 frames of independent 64 KiB blocks; zstd one frame.
 Read: additionally one bare snappy block, lz4 frames of any block size, several gzip members or zstd frames.
-The readers are in `log.records._codec_readers` and `log.records._expansion`.
+The readers are in `readers.py` and `expansion.py`.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ None for a payload that is expensive for its output (many tiny frames or blocks,
 these), and repeats the call elsewhere with a larger limit. With `thorough`, only the size decides at any limit.
 
 Each expander decodes the usual framing, one frame or block, in a single call of the library. Everything else, including
-every fault, goes to `log.records._codec_readers`, which defines what is valid.
+every fault, goes to `readers.py`, which defines what is valid.
 """
 
 from __future__ import annotations

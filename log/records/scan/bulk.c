@@ -1,6 +1,6 @@
 /* Reads many stored batches in one call, and returns columns of facts. It keeps no state and decides nothing.
  *
- * `walk.c` includes this file. `log.records._bulk` describes the functions, and `_python_bulk` is their twin.
+ * `walk.c` includes this file. `bulk.py` describes the functions, and `python_bulk.py` is their twin.
  */
 
 #define SCAN_BYTES (256 * 1024)

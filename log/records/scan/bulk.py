@@ -1,6 +1,6 @@
 """The bulk scan: checks stored batches and returns columns of facts, so that callers decode only what they need.
 
-`native` is the C module if it has these functions, and otherwise `_python_bulk`. All arguments are positional.
+`native` is the C module if it has these functions, and otherwise `python_bulk.py`. All arguments are positional.
 
 `scan_stored(data, following, stop, depth, budget)` passes over the batches of format 2 at the start of `data` while
 they are whole, have the right checksum, and lie in order within the offsets from `following` to before `stop`. It ends

@@ -1,4 +1,4 @@
-"""The functions of `log.records._bulk` in Python, for installations without the C module."""
+"""The functions of `bulk.py` in Python, for installations without the C module."""
 
 from __future__ import annotations
 

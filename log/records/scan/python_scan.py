@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.log.config import MAX_INT64
-from odradek.log.records import traits as _traits
+from odradek.log.records import traits as trait
 from odradek.log.records.append_types import CheckedBatch
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, CODEC_MASK, HEADER, HEADER_SIZE, LOG_OVERHEAD
 from odradek.log.records.checksum import crc32c
@@ -19,29 +19,29 @@ _WALK_COST: Final = 200
 _new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 _HEADER: Final = HEADER.unpack_from
 _NO_HEADER: Final = (0,) * 13
-_OF_ATTRIBUTES: Final = _traits.SENT_WITH_APPEND_TIME | _traits.TRANSACTIONAL | _traits.CONTROL
-_FIRST_CODEC, _NO_WALK = _traits.FIRST_CODEC, _traits.UNKNOWN_CODEC | _traits.OVERSIZED
+_OF_ATTRIBUTES: Final = trait.SENT_WITH_APPEND_TIME | trait.TRANSACTIONAL | trait.CONTROL
+_FIRST_CODEC, _NO_WALK = trait.FIRST_CODEC, trait.UNKNOWN_CODEC | trait.OVERSIZED
 
 
 def scan(records: Any, max_size: int, stop: int, budget: Budget, /) -> CheckedBatch:
-    """The scan that `log.records._summary` describes."""
+    """The scan that `summary.py` describes."""
     size = len(records)
     base, length, _, magic, crc, attributes, delta, earliest, latest, producer, epoch, sequence, count = (
         _HEADER(records) if size >= HEADER_SIZE else _NO_HEADER
     )
     if magic != 2 or length + LOG_OVERHEAD != size:
-        traits = _traits.MISFRAMED | (attributes & _traits.TRANSACTIONAL if magic == 2 else 0)
+        traits = trait.MISFRAMED | (attributes & trait.TRANSACTIONAL if magic == 2 else 0)
         return CheckedBatch(records, traits, 0, 0, 0, 0, 0, 0, 0, None)
     codec = attributes & CODEC_MASK
     traits = attributes & _OF_ATTRIBUTES | _FIRST_CODEC << codec
     if size > max_size:
-        traits |= _traits.OVERSIZED
+        traits |= trait.OVERSIZED
     elif crc32c(records[ATTRIBUTES_OFFSET:]) != crc:
-        traits |= _traits.WRONG_CHECKSUM
+        traits |= trait.WRONG_CHECKSUM
     if base:
-        traits |= _traits.NUMBERED
+        traits |= trait.NUMBERED
     if not 0 <= delta == count - 1 or sequence < 0 <= producer:
-        traits |= _traits.MISCOUNTED
+        traits |= trait.MISCOUNTED
     if traits & (stop | _NO_WALK):
         return _new(CheckedBatch, (records, traits, delta, latest, producer, epoch, sequence, 0, latest, None))
     if count > 0:
@@ -53,17 +53,17 @@ def scan(records: Any, max_size: int, stop: int, budget: Budget, /) -> CheckedBa
     else:
         memory = 0
         largest, smallest, in_sequence, null_keys = summarize(records, count, HEADER_SIZE, size)
-    if attributes & _traits.SENT_WITH_APPEND_TIME:
+    if attributes & trait.SENT_WITH_APPEND_TIME:
         largest = smallest = latest
     else:
         largest += earliest
         smallest += earliest
     if null_keys:
-        traits |= _traits.NULL_KEY
+        traits |= trait.NULL_KEY
     if not in_sequence:
-        traits |= _traits.UNORDERED
+        traits |= trait.UNORDERED
     if smallest < 0 or largest > MAX_INT64:
-        traits |= _traits.ODD_TIMESTAMP
+        traits |= trait.ODD_TIMESTAMP
     if largest != latest:
-        traits |= _traits.WRONG_MAX_TIMESTAMP
+        traits |= trait.WRONG_MAX_TIMESTAMP
     return _new(CheckedBatch, (records, traits, delta, largest, producer, epoch, sequence, memory, smallest, None))

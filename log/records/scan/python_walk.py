@@ -6,7 +6,7 @@ record. Producers mostly send records of equal shape, so where records seem to h
 records at once, by strided slices. If the length prefix is the same in every stride then the strides are the records,
 by induction; if the inner lengths are the same too then the records are well-formed like the first. A run ends where a
 column differs, and the plain walk goes on from there, so both ways accept exactly the same bytes. Records of differing
-sizes are looked at by columns in another way, in `log.records.uneven_walk`.
+sizes are looked at by columns in another way, in `uneven_walk.py`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ Summary = tuple[int, int, bool, bool]
 
 
 def summarize(data: bytes | bytearray | memoryview, count: int, start: int, end: int, /) -> Summary:
-    """The record walk that `log.records._summary` describes."""
+    """The record walk that `summary.py` describes."""
     if isinstance(data, memoryview):
         data = data.cast("B") if data.nbytes else b""
     if not 0 <= start <= end <= len(data):

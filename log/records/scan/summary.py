@@ -5,7 +5,7 @@ the fields of `WalkResult` as a plain tuple, and raises InvalidRecordError for a
 record or a range outside `data`. `data` is any contiguous buffer.
 
 `scan(records, max_size, stop, budget)` reads a batch: its header, its checksum and, through `budget.expand` if they are
-compressed, its records. It returns a `CheckedBatch` with the `_traits` that it has. The records are not read if the
+compressed, its records. It returns a `CheckedBatch` with the traits that it has. The records are not read if the
 batch is misframed or oversized, has an unknown codec, or has a trait of `stop`; the header's largest timestamp then
 stands for theirs. It raises what `summarize` and the budget raise. `records` is a buffer of bytes.
 
@@ -13,8 +13,8 @@ stands for theirs. It raises what `summarize` and the budget raise. `records` is
 format 2, this leader epoch and the right checksum, lie in order from `offset` on, and end at or before position `until`
 and offset `stop`. It returns the position and the offset after them. For small batches it may release the GIL.
 
-`split` and `follow` are None without the module; `broker.requests._produce.wire` describes the first. All arguments are
-positional.
+`split` and `follow` are None without the module; `broker/requests/produce/wire.py` describes the first. All
+arguments are positional.
 """
 
 from __future__ import annotations
@@ -75,6 +75,6 @@ def walk_records(data: bytes | bytearray, count: int, start: int = 0, end: int |
     """Walks `count` records that must fill `data`, or its part from `start` to `end`, exactly.
 
     `offsets_in_sequence` tells whether the offset deltas are 0, 1, 2 and so on. Raises InvalidRecordError when a record
-    breaks the format, as `log.records.record.iter_records` does.
+    breaks the format, as `iter_records` does.
     """
     return WalkResult(*summarize(data, count, start, len(data) if end is None else end))

@@ -1,4 +1,4 @@
-"""Checks records whose sizes differ by columns, where `log.records._python_walk` would look at one after the other.
+"""Checks records whose sizes differ by columns, where `python_walk.py` would look at one after the other.
 
 Only the step from a record to the next is made record by record, and it needs nothing but the length in front of each.
 The fields are then parsed for all records of a block in lockstep. The next bytes of all records form one large

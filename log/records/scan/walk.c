@@ -1,6 +1,6 @@
 /* Reads Produce requests and their batches, and returns summaries. It keeps no state and decides nothing.
  *
- * Its twins in Python are `log.records._python_walk`, `_python_scan` and `broker.requests._produce.wire`.
+ * Its twins in Python are `python_walk.py`, `python_scan.py` and `broker/requests/produce/wire.py`.
  *
  * Another thread may write to the buffer while the GIL is released. Each byte is therefore read once, through a
  * volatile pointer, and every length is compared with the remaining space before the cursor moves.
@@ -27,7 +27,7 @@
 #define LZ4 3
 #define TOPIC_ID_BYTES 16
 
-/* As in `log.records._traits`. */
+/* As in `log/records/traits.py`. */
 enum {
     SENT_WITH_APPEND_TIME = 0x08,
     TRANSACTIONAL = 0x10,
@@ -469,7 +469,7 @@ static PyObject *as_sum(int64_t base, int64_t delta)
     return sum;
 }
 
-/* A `log.records._append_types.CheckedBatch`, filled in place: its constructor would copy a plain tuple. */
+/* A `CheckedBatch`, filled in place: its constructor would copy a plain tuple. */
 static PyObject *as_batch(const State *state, PyObject *records, const Scan *scan)
 {
     const Header *header = &scan->header;

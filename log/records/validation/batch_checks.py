@@ -10,7 +10,7 @@ from typing import Any, Final, NoReturn
 
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import InvalidRecordError, InvalidTimestampError, LogError, RecordFault, RecordTooLargeError
-from odradek.log.records import traits as _traits
+from odradek.log.records import traits as trait
 from odradek.log.records.append_types import AppendOrigin, CheckedBatch, Rebuilt, UpConverted, as_checked
 from odradek.log.records.batch import CREATE_TIME, HEADER_SIZE, LOG_APPEND_TIME, Buffer, RecordBatch
 from odradek.log.records.budget import Budget
@@ -23,19 +23,19 @@ from odradek.log.records.validation.record_checks import check_record, raise_rec
 
 _CLIENT: Final = AppendOrigin.CLIENT
 
-_UNREADABLE: Final = _traits.MISFRAMED | _traits.OVERSIZED | _traits.WRONG_CHECKSUM | _traits.UNKNOWN_CODEC
-HEADER_FAULTS: Final = _UNREADABLE | _traits.NUMBERED | _traits.MISCOUNTED | _traits.CONTROL
+_UNREADABLE: Final = trait.MISFRAMED | trait.OVERSIZED | trait.WRONG_CHECKSUM | trait.UNKNOWN_CODEC
+HEADER_FAULTS: Final = _UNREADABLE | trait.NUMBERED | trait.MISCOUNTED | trait.CONTROL
 """With one of these, the records of a client's batch are not read."""
-_TIME_FAULTS: Final = _traits.SENT_WITH_APPEND_TIME | _traits.WRONG_MAX_TIMESTAMP
+_TIME_FAULTS: Final = trait.SENT_WITH_APPEND_TIME | trait.WRONG_MAX_TIMESTAMP
 _NO_WORK: Final = Budget(0, loop_bytes_left=0, bytes_left=0)
 
 
 def concerns_of(config: LogConfig) -> int:
     """The traits to which a topic's rules apply: `apply_rules` leaves a client's batch without them as it is."""
     if not config.any_timestamp or config.message_timestamp_type == "LogAppendTime":
-        return _traits.EVERYTHING
-    concerns = HEADER_FAULTS | _TIME_FAULTS | _traits.ODD_TIMESTAMP | _traits.UNORDERED
-    return concerns | _other_codecs(config.compression_type) | (_traits.NULL_KEY if config.compact else 0)
+        return trait.EVERYTHING
+    concerns = HEADER_FAULTS | _TIME_FAULTS | trait.ODD_TIMESTAMP | trait.UNORDERED
+    return concerns | _other_codecs(config.compression_type) | (trait.NULL_KEY if config.compact else 0)
 
 
 def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: Budget) -> CheckedBatch:
@@ -57,7 +57,7 @@ def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: B
 
 def check_own(records: Buffer, config: LogConfig) -> CheckedBatch | None:
     """A batch that was built in this process, so that its records need no check. None if it is refused or rebuilt."""
-    batch = scan(records, config.max_message_bytes, _traits.EVERYTHING, _NO_WORK)
+    batch = scan(records, config.max_message_bytes, trait.EVERYTHING, _NO_WORK)
     traits = batch.traits
     if traits & _UNREADABLE or not (config.compression_type == "producer" or _keeps_codec(traits, config)):
         return None
@@ -67,18 +67,18 @@ def check_own(records: Buffer, config: LogConfig) -> CheckedBatch | None:
 def apply_rules(batch: CheckedBatch, origin: AppendOrigin, config: LogConfig, budget: Budget) -> CheckedBatch:
     """`check_batch` for the result of a scan."""
     records, traits, _, largest, _, _, _, memory, smallest, _ = batch
-    if traits & _traits.MISFRAMED:
+    if traits & trait.MISFRAMED:
         return _check_entries(records, origin, config, budget)
     if traits & (HEADER_FAULTS if origin is _CLIENT else _UNREADABLE):
         _refuse_header(RecordBatch(records), origin, config)
     if largest > MAX_INT64 and config.message_timestamp_type != "LogAppendTime":
         raise InvalidTimestampError(f"the timestamp {largest} does not fit in 64 bits")
     size = (memory or len(records)) - HEADER_SIZE
-    sent_type = LOG_APPEND_TIME if traits & _traits.SENT_WITH_APPEND_TIME else CREATE_TIME
-    lacks_key = traits & _traits.NULL_KEY and config.compact
+    sent_type = LOG_APPEND_TIME if traits & trait.SENT_WITH_APPEND_TIME else CREATE_TIME
+    lacks_key = traits & trait.NULL_KEY and config.compact
     if lacks_key or not timestamps_pass(sent_type, largest, smallest, config, budget.now_ms):
         _check_each_record(RecordBatch(records), size, config, budget)
-    in_sequence, is_compressed = not traits & _traits.UNORDERED, not traits & _traits.FIRST_CODEC
+    in_sequence, is_compressed = not traits & trait.UNORDERED, not traits & trait.FIRST_CODEC
     if (is_compressed and not in_sequence) or not _keeps_codec(traits, config):
         return rebuild(RecordBatch(records), size, largest, in_sequence, config, budget)
     return _with_stamp(batch, config)
@@ -89,20 +89,20 @@ def _other_codecs(compression_type: str) -> int:
     """The traits of the codecs that a topic does not store."""
     if compression_type == "producer":
         return 0
-    return _traits.ANY_CODEC & ~(_traits.FIRST_CODEC << codec_named(compression_type))
+    return trait.ANY_CODEC & ~(trait.FIRST_CODEC << codec_named(compression_type))
 
 
 def _keeps_codec(traits: int, config: LogConfig) -> bool:
-    is_marker = traits & _traits.CONTROL and traits & _traits.FIRST_CODEC
+    is_marker = traits & trait.CONTROL and traits & trait.FIRST_CODEC
     return bool(is_marker) or not traits & _other_codecs(config.compression_type)
 
 
 def _with_stamp(batch: CheckedBatch, config: LogConfig) -> CheckedBatch:
     """The batch with the trait that says how the timestamp in its header must change, if it must."""
     if config.message_timestamp_type == "LogAppendTime":
-        stamp = _traits.NEEDS_APPEND_TIME
+        stamp = trait.NEEDS_APPEND_TIME
     elif batch.traits & _TIME_FAULTS:
-        stamp = _traits.NEEDS_CREATE_TIME
+        stamp = trait.NEEDS_CREATE_TIME
     else:
         return batch
     return batch._replace(traits=batch.traits | stamp)

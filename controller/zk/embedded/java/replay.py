@@ -16,8 +16,7 @@ from odradek.controller.zk.embedded.java.transaction_log import Entry
 from odradek.controller.zk.embedded.protocol import codes
 from odradek.controller.zk.embedded.protocol.decoding import decode_acls
 from odradek.controller.zk.embedded.protocol.jute import JuteError, Reader
-from odradek.controller.zk.embedded.state import tree as owners
-from odradek.controller.zk.embedded.state.tree import Node, Tree
+from odradek.controller.zk.embedded.state.tree import CONTAINER, MAX_TTL_MS, Node, Tree, is_session, ttl_owner
 from odradek.controller.zk.embedded.storage.frames import StoreError
 
 _DIGEST_BYTES = 12
@@ -64,9 +63,9 @@ class Replay:
         body = entry.body
         path, data, acl = body.text(), body.buffer(), decode_acls(body)
         if entry.kind == codes.CREATE_CONTAINER:
-            owner, cversion = owners.CONTAINER, body.int32()
+            owner, cversion = CONTAINER, body.int32()
         elif entry.kind == codes.CREATE_TTL:
-            cversion, owner = body.int32(), owners.ttl_owner(body.int64() & owners.MAX_TTL_MS)
+            cversion, owner = body.int32(), ttl_owner(body.int64() & MAX_TTL_MS)
         else:
             owner, cversion = entry.session_id if body.boolean() else 0, body.int32()
         self._discard(path)
@@ -102,7 +101,7 @@ class Replay:
     def _close_session(self, entry: Entry) -> None:
         self.sessions.pop(entry.session_id, None)
         listed = _listed_ephemerals(entry.body)
-        if owners.is_session(entry.session_id):
+        if is_session(entry.session_id):
             for path in self._paths_by_owner[entry.session_id].union(listed):
                 self._remove(path, entry.zxid)
             del self._paths_by_owner[entry.session_id]

@@ -10,7 +10,6 @@ from odradek.controller.zk.embedded.protocol import codes, records
 from odradek.controller.zk.embedded.protocol.codes import Refused
 from odradek.controller.zk.embedded.protocol.records import Acls
 from odradek.controller.zk.embedded.state import acls
-from odradek.controller.zk.embedded.state import tree as owners
 from odradek.controller.zk.embedded.state.acls import Identity
 from odradek.controller.zk.embedded.state.transactions import (
     CheckTxn,
@@ -22,7 +21,7 @@ from odradek.controller.zk.embedded.state.transactions import (
     SetAclTxn,
     SetDataTxn,
 )
-from odradek.controller.zk.embedded.state.tree import Node, Tree
+from odradek.controller.zk.embedded.state.tree import CONTAINER, MAX_TTL_MS, Node, Tree, is_session, ttl_owner
 
 # Neither created nor deleted by anybody.
 RESERVED = frozenset({"", "/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"})
@@ -76,7 +75,7 @@ class Preparer:
         if not 0 <= flags <= codes.MAX_FLAG:
             raise Refused(codes.BAD_ARGUMENTS)
         has_ttl = flags in codes.TTL_FLAGS
-        if has_ttl != (kind == codes.CREATE_TTL) or (has_ttl and not 0 < request.ttl <= owners.MAX_TTL_MS):
+        if has_ttl != (kind == codes.CREATE_TTL) or (has_ttl and not 0 < request.ttl <= MAX_TTL_MS):
             raise Refused(codes.BAD_ARGUMENTS)
         above = parent_of(path)
         acl = acls.resolve(request.acl, self._identities)
@@ -87,14 +86,14 @@ class Preparer:
         validate(path)
         if self._find(path) is not None:
             raise Refused(codes.NODE_EXISTS)
-        if parent.owner and owners.is_session(parent.owner):
+        if parent.owner and is_session(parent.owner):
             raise Refused(codes.NO_CHILDREN_FOR_EPHEMERALS)
         if len(self._tree.nodes) >= self._max_nodes:
             raise Refused(codes.QUOTA_EXCEEDED)
         if kind == codes.CREATE_CONTAINER:
-            owner = owners.CONTAINER
+            owner = CONTAINER
         elif has_ttl:
-            owner = owners.ttl_owner(request.ttl)
+            owner = ttl_owner(request.ttl)
         else:
             owner = self._session_id if flags in codes.EPHEMERAL_FLAGS else 0
         if self._drafts is not None:
@@ -124,7 +123,7 @@ class Preparer:
         node = self._node(path)
         if node.child_count:
             raise Refused(codes.NOT_EMPTY)
-        if owners.is_session(node.owner):
+        if is_session(node.owner):
             raise Refused(codes.BAD_VERSION)
         return self._deleted(path, above, self._node(above))
 

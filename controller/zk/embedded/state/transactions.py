@@ -11,7 +11,7 @@ class CreateTxn(NamedTuple):
     path: str
     data: bytes | None
     acl: Acls
-    # A session for an ephemeral node, `owners.CONTAINER`, a TTL, 0.
+    # A session for an ephemeral node, `tree.CONTAINER`, a TTL, 0.
     owner: int
     # Whether the answer has a stat.
     with_stat: bool
