@@ -1,1 +1,1 @@
-"""Layer 1: wire protocol, reactor, request channel, handler pool, broker-to-broker client."""
+"""Kafka's wire protocol, the socket server and the client that speak it, and their TLS, SASL and OAuth."""

@@ -1,1 +1,1 @@
-"""Layer 3: the PySpark data source (batch, streaming, sink) and the jobs."""
+"""Odradek for PySpark: the data source and sink, typed columns, tables, and the built-in jobs."""

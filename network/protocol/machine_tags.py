@@ -1,4 +1,4 @@
-"""What the brokers of `odradek server --processes` say about their machine, in the tagged field of `_replica_tags`.
+"""What the brokers of `odradek server --processes` say about their machine, in the tagged field of `replica_tags`.
 
 | message                    | content                                         |
 |----------------------------|-------------------------------------------------|

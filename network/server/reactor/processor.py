@@ -1,11 +1,11 @@
 """One event loop in its own thread: reads requests from its connections and writes their responses.
 
-Each turn of the loop reads all ready connections; `_flow` says when one may give its next request. The request runs
+Each turn of the loop reads all ready connections; `flow` says when one may give its next request. The request runs
 right here (the inline rule), alone or in a group with the turn's other requests of its API, or goes through the request
 channel to a handler. Its response comes back through the writer and is written: at once when it was produced on this
 thread, else after a wake-up that serves every response that waits.
 
-If a disk stops the thread, a new one takes over the loop: see `_baton` and `_event_loop`.
+If a disk stops the thread, a new one takes over the loop: see `baton` and `event_loop`.
 """
 
 from __future__ import annotations

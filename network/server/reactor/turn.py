@@ -1,7 +1,7 @@
 """The requests that one turn of a processor's event loop has read, in groups by API.
 
 A group has at most one request of each connection, so handling it in any order keeps each connection's order. Only
-its handler adds more of them (`_successors`). A turn never waits for more requests: a lone request is a group of one.
+its handler adds more of them (`successors`). A turn never waits for more requests: a lone request is a group of one.
 """
 
 from __future__ import annotations

@@ -49,7 +49,7 @@ class Responder(Protocol):
     now_ns: Callable[[], int]
     """The monotonic clock."""
     successors: Any
-    """See `_successors`."""
+    """See `reactor.successors`."""
 
     def respond(self, request: Request, kind: int, payload: Any) -> None:
         """SEND: the payload is the encoded parts. START_THROTTLING: milliseconds. RESUME: a function."""

@@ -1,6 +1,6 @@
 """Filters on topic, partition, offset and timestamp, as narrower ranges of a batch read.
 
-Rows are filtered after that as well (by :mod:`spark_jobs._reading.row_filter` or by Spark), so narrowing may be
+Rows are filtered after that as well (by `row_filter` or by Spark), so narrowing may be
 generous but never too strict.
 """
 

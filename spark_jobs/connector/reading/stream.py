@@ -1,7 +1,7 @@
 """Streaming reads: where a micro-batch begins and ends.
 
 Spark does not store the initial offset of a Python source. So the start of a query is resolved together with the end of
-batch 0 and stored in it (:mod:`spark_jobs._offsets.position`): a replay of that batch reads the same offsets.
+batch 0 and stored in it (`offsets.position`): a replay of that batch reads the same offsets.
 """
 
 from __future__ import annotations

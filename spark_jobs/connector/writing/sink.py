@@ -1,5 +1,5 @@
 """The ``odradek`` sink: rows with key, value, headers, topic and partition become records, at least once or
-effectively once (:mod:`spark_jobs._writing.effectively_once`).
+effectively once (see `effectively_once`).
 
 Columns are those of Spark's Kafka sink; others are ignored, except ``timestamp`` with the option
 ``includeTimestamp``. Writing is by Arrow batches on the executors; a task that fails is repeated as a whole.

@@ -1,4 +1,4 @@
-"""The compiled loop over Avro payloads. `cells` describes its arguments."""
+"""The compiled loop over Avro payloads. `columnar.cells` describes its arguments."""
 
 from __future__ import annotations
 

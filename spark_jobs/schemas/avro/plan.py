@@ -1,4 +1,4 @@
-"""The program that reads a writer's Avro payloads as the reader's type. `avro_resolution` decides what matches."""
+"""The program that reads a writer's Avro payloads as the reader's type. `resolution` decides what matches."""
 
 from __future__ import annotations
 

@@ -12,6 +12,6 @@ whatever is damaged or unusual, and the row decoder gives that record its value 
 | `cells` | The node table and the cells, as the loops see them |
 | `arrays` | Building and converting arrays, and refusing some of their values |
 | `program` | Planning nodes, and running a loop over records in bounded memory |
-| `avro_loop`, `protobuf_loop`, `json_loop` | The loop of each format |
-| `avro_plan`, `protobuf_plan`, `json_plan` | From schemas to a program |
+
+The folder of each format has its `loop`, and the `plan` that turns its schemas into a program.
 """

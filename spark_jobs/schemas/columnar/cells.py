@@ -1,4 +1,4 @@
-"""What the loops of all formats share. This is the subset of Python that `loop_compiler` knows.
+"""What the loops of all formats share. This is the subset of Python that `records.loops` knows.
 
 ``nodes`` has a row for each node. ``cells`` has two numbers for each value: a number and 1, or the start and end of
 bytes in ``data``. Zeros mean that the value is absent. A node has one cell for each item of the nearest array or map

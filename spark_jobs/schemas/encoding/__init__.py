@@ -10,8 +10,7 @@ value that does not fit marks its record, and the others go on.
 | `values` | The values of a field, and their exact conversions |
 | `avro`, `protobuf`, `json_text` | The plan of each format |
 | `derived` | The schema of a column's type, in agreement with the subject's versions |
-| `narrow` | The fields that hold fewer values than the column's |
 | `choice` | Finding or registering the schema, on the driver |
 | `headers` | Removing the header that names a replaced schema |
-| `work` | What executors do with each batch |
+| `encoder` | What executors do with each batch |
 """

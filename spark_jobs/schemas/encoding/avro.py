@@ -1,4 +1,4 @@
-"""Columns as Avro payloads. It takes the types that `avro_types` gives, and others whose values can be exact."""
+"""Columns as Avro payloads. It takes the types that `column_types` gives, and others whose values can be exact."""
 
 from __future__ import annotations
 

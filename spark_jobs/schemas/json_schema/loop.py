@@ -1,4 +1,4 @@
-"""The compiled loop over JSON payloads. `cells` describes its arguments.
+"""The compiled loop over JSON payloads. `columnar.cells` describes its arguments.
 
 A value's node keeps the span of its text, and names a further node for each kind of value. ``data`` begins with the
 names of the properties. Its second half is free: a string with escapes is written there without them.

@@ -1,4 +1,4 @@
-"""The compiled loop over Protobuf payloads. `cells` describes its arguments.
+"""The compiled loop over Protobuf payloads. `columnar.cells` describes its arguments.
 
 What a parser would merge, replace or set aside is refused: a singular field or a oneof that occurs twice, a known field
 with another wire type, and groups.

@@ -1,7 +1,7 @@
 """Applies a `Store` to a whole Arrow array of decoded values.
 
 Records, arrays and maps are rearranged as arrays, and a scalar that its column takes as it is is cast. Any other value
-goes through its own store in Python, so what a column can hold is decided only in `_scalars`.
+goes through its own store in Python, so what a column can hold is decided only in `scalars`.
 """
 
 from __future__ import annotations

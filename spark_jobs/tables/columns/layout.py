@@ -51,7 +51,7 @@ class Column:
     """The type of a scalar or of a map's keys; None for a type that no decoder produces."""
     children: Mapping[str, Column] = field(default_factory=dict)
     holds: frozenset[str] | None = None
-    """The names of the branches that it stores, or a marker of `_placement`. None if that was never recorded."""
+    """The names of the branches that it stores, or a marker of `placement`. None if that was never recorded."""
     unit: str = ""
     of: str | None = None
     """The field whose values it stores, if that is not its own name. Empty for a whole value at the top level."""

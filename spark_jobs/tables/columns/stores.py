@@ -1,6 +1,6 @@
-"""The functions that turn decoded values into the table's form, once `_placement` has chosen their columns.
+"""The functions that turn decoded values into the table's form, once `placement` has chosen their columns.
 
-They are classes so that `_column_stores` can follow them for whole arrays.
+They are classes so that `column_stores` can follow them for whole arrays.
 """
 
 from __future__ import annotations

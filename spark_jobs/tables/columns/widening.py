@@ -1,6 +1,6 @@
 """What becomes of values that their field's column cannot hold.
 
-`_placement` sends them to a sibling column, where a query on the field would miss them. So a table gains a sibling only
+`placement` sends them to a sibling column, where a query on the field would miss them. So a table gains a sibling only
 on request. Otherwise the field's column takes the sibling's type, or the job stops.
 """
 

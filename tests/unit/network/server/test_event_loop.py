@@ -1,4 +1,4 @@
-"""What `_event_loop.py` assumes of asyncio."""
+"""What `event_loop.py` assumes of asyncio."""
 
 import pytest
 

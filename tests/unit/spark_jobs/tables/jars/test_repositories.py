@@ -12,7 +12,6 @@ import click
 import pytest
 
 from odradek.network.http_client import basic_credentials
-from odradek.spark_jobs.tables.jars import repositories as _repositories
 from odradek.spark_jobs.tables.jars.cache import local_jars
 from odradek.spark_jobs.tables.jars.checksums import SHA256
 
@@ -62,7 +61,7 @@ def serve(tmp_path, monkeypatch, capsys):
             return server
 
         start.central = start()
-        monkeypatch.setattr(_repositories, "CENTRAL", f"http://{start.central.address}")
+        monkeypatch.setattr("odradek.spark_jobs.tables.jars.repositories.CENTRAL", f"http://{start.central.address}")
         yield start
     assert "hush" not in "".join(capsys.readouterr())
 
