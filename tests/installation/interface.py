@@ -1,9 +1,12 @@
 """The public interface, as the code and the documentation have it now.
 
-`make generate` adds new entries to `public_interface.txt`. It never removes one.
+`make generate` adds new entries to `public_interface.txt`. It removes none: delete the line of an entry that
+you withdraw, and give the upgrade step in the changelog. Routes are added by hand.
 """
 
+import pkgutil
 import re
+from importlib.util import find_spec
 from pathlib import Path
 
 import click
@@ -14,13 +17,11 @@ from odradek.broker.config.keys.client_metrics import CLIENT_METRICS_KEYS
 from odradek.broker.config.keys.topic import TOPIC_KEYS
 from odradek.cli.main import odradek
 from odradek.spark_jobs.options.checks import TABLE, Taken
+from tests.site import public_names
 from tests.support import metrics_page
 from tests.support.house import PACKAGES
-from tests.support.paths import ROOT
 
 LIST = Path(__file__).with_name("public_interface.txt")
-TRIED = ("import ", "module ", "route ")
-"""Kinds of entries that a test uses, instead of finding them in `current()`. They may be added to the list by hand."""
 
 _CONFIGS = {"broker": BROKER_KEYS, "topic": TOPIC_KEYS, "group": GROUP_KEYS, "client-metrics": CLIENT_METRICS_KEYS}
 
@@ -41,9 +42,17 @@ def current():
     rows = re.findall(r"^\| `[^|]*` \| (`.*)", mbeans, re.MULTILINE)
     found |= {f"metric {name}" for row in rows for name in re.findall(r"`(\w+)`", row)}
     found |= {f"metric {name}" for name in dashboard_series()}
-    for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
-        found |= {f"import {each}" for each in documented_imports(page.read_text())}
+    found |= {f"import {name}" for name in public_names.imports() if pkgutil.resolve_name(name) is not None}
+    found |= {f"member {name}.{member}" for name in public_names.WITH_MEMBERS for member in _members(name)}
+    found |= {f"module {name}" for name in public_names.PROGRAMS if find_spec(name)}
     return found
+
+
+def _members(name):
+    """Those that the class, or a base of ours, defines."""
+    ours = [each for each in pkgutil.resolve_name(name).__mro__ if each.__module__.startswith("odradek")]
+    members = {member for each in ours for member in getattr(each, "__members__", vars(each))}
+    return {member for member in members if not member.startswith("_")}
 
 
 def dashboard_series():

@@ -1,37 +1,27 @@
-"""No entry of `public_interface.txt` disappears."""
+"""The public interface is that of `public_interface.txt`, and its programs and routes work."""
 
 import http.client
-import pkgutil
 import subprocess
 import sys
 
 import pytest
 
 from odradek.dev.children.child import free_ports
-from tests.installation.interface import TRIED, current, listed
+from tests.installation.interface import current, listed
 from tests.support.cluster import HOST
 
-
-@pytest.fixture(scope="module")
-def entries():
-    return current()
+NO_COMMANDS = {"odradek.spark_jobs.daemon", "odradek.dev.compose"}
+"""These have no `--help`. The tests of Spark and of Compose run them."""
 
 
-def test_nothing_has_disappeared(entries):
-    gone = {entry for entry in listed() - entries if not entry.startswith(TRIED)}
-    assert gone == set(), "restore these names, or remove them from public_interface.txt if no release had them"
+def test_the_public_interface_is_the_listed_one():
+    """Python names with their members, commands, settings, metrics and Spark options."""
+    found, pinned = current(), {entry for entry in listed() if not entry.startswith("route ")}
+    assert pinned - found == set(), "restore these, or delete their lines and give the upgrade step in the changelog"
+    assert found - pinned == set(), "if these are meant to be public, run `make generate`"
 
 
-def test_new_entries_are_listed(entries):
-    assert entries - listed() == set(), "run `make generate`"
-
-
-@pytest.mark.parametrize("name", sorted(listed("import ")))
-def test_import(name):
-    assert pkgutil.resolve_name(name) is not None
-
-
-@pytest.mark.parametrize("module", sorted(listed("module ")))
+@pytest.mark.parametrize("module", sorted(listed("module ") - NO_COMMANDS))
 def test_module_runs(module, tmp_path):
     shown = subprocess.check_output([sys.executable, "-m", module, "--help"], cwd=tmp_path, text=True, timeout=120)
     assert shown.lower().startswith("usage: ")

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from tests.installation.interface import documented_imports
+from tests.site import public_names
 from tests.site.test_site import PAGES
 from tests.support.paths import ROOT
 
@@ -20,10 +21,10 @@ def test_the_block_after_a_files_name_is_in_that_file(page, file):
     assert re.search(r"```py\n(.+?)```", following, re.DOTALL)[1] in (ROOT / file).read_text(encoding="utf-8")
 
 
-def test_it_imports_only_what_the_manual_does():
+def test_it_and_the_manual_import_only_public_names():
     def imports(files):
         return documented_imports("\n".join(each.read_text(encoding="utf-8") for each in files))
 
     used = imports(ROOT.glob("examples/orders/[!.]*/*.py"))
     assert used
-    assert used <= imports(PAGES)
+    assert used | imports(page for page in PAGES if page.parent.name != "development") <= public_names.imports()

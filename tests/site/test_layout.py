@@ -27,6 +27,19 @@ def test_the_readme_names_each_package_and_links_to_the_index():
     assert "(docs/README.md)" in readme
 
 
+def test_the_readme_names_each_folder_of_each_package():
+    rows = re.findall(r"^\| \[`(\w+)/`\].*\|(.*)\|$", (ROOT / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
+    assert rows
+    for package, cell in rows:
+        folders = {each.parent for each in (ROOT / package).glob("*/__init__.py")}
+        assert set(re.findall(r"`([a-z_]+)`", cell)) == {each.name for each in folders if not each.is_symlink()}
+
+
+def test_a_newcomer_has_at_most_2500_words_to_read():
+    pages = [DOCS / "development" / name for name in ("architecture.md", "tour.md")]
+    assert sum(len(page.read_text(encoding="utf-8").split()) for page in pages) <= 2500
+
+
 def test_every_path_into_the_manual_leads_to_a_current_page():
     """In messages, docstrings, comments and pages, written as one string or joined from several."""
     files = [*ROOT.glob("*.md"), *ROOT.glob("*.py"), *ROOT.glob("*.toml"), ROOT / "Makefile"]
