@@ -12,8 +12,7 @@ from pathlib import Path
 from typing import Protocol
 
 from odradek.dev.children.child import ManagedProcess, free_ports
-from odradek.dev.zookeeper.apache import ZooKeeperServer
-from odradek.dev.zookeeper.java import find_java
+from odradek.dev.zookeeper.apache import ZooKeeperServer, find_java
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest

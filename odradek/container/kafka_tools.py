@@ -1,12 +1,16 @@
-"""Runs a translated tool. Each tool's function has the behaviour that renaming its flags cannot give."""
+"""Runs one of Kafka's shell tools as a command of `odradek`.
+
+Each tool's function has the behaviour that renaming its flags cannot give, such as the console consumer's format.
+"""
 
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any
+from typing import Any, BinaryIO
 
 import click
 
@@ -17,13 +21,16 @@ from odradek.cli.connection.local_broker import reachable
 from odradek.cli.connection.presence import no_topics
 from odradek.cli.main import errors_reported, odradek
 from odradek.cli.records import consume
+from odradek.cli.records.consuming.formats import Fields, Format
+from odradek.cli.records.consuming.printer import Printer
 from odradek.cli.terminal.output import note
 from odradek.client.admin.topics import partition_count
 from odradek.client.errors import CommandError
-from odradek.container.formatter import make_printer
-from odradek.container.kafka_tool_flags import TOOLS
-from odradek.container.line import Line, usage
+from odradek.container.kafka_tool_flags import TOOLS, Line, usage
 from odradek.dev.polling import wait_until
+from odradek.log.records.batch import LOG_APPEND_TIME
+from odradek.log.records.record import Record
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.version import VERSION
@@ -33,6 +40,10 @@ _PATIENCE_MS = 60_000
 _CREATION_MS = 5_000
 _FAILED = 1
 _USAGE = 2
+_PACKAGE = "org.apache.kafka.common.serialization."
+_STRING = f"{_PACKAGE}StringDeserializer"
+_INTEGER_BYTES = {f"{_PACKAGE}{name}Deserializer": size for name, size in (("Short", 2), ("Integer", 4), ("Long", 8))}
+_FORMATTERS = ("", "kafka.tools.DefaultMessageFormatter", "org.apache.kafka.tools.consumer.DefaultMessageFormatter")
 
 
 def run(name: str, arguments: Sequence[str]) -> int:
@@ -161,7 +172,7 @@ def _consume(line: Line) -> None:
             options["from_beginning"] = offset == "earliest"
         options["read_committed"] = bool(options["read_committed"])  # Kafka's default is read_uncommitted
         consume.check_options(options)
-        printer = make_printer(line, sys.stdout.buffer, options["maximum"])
+        printer = _make_printer(line, sys.stdout.buffer, options["maximum"])
         with _connected(context) as client:
             if not options["regex"] and not _is_provided(client, topic):
                 topic, options["regex"] = re.escape(topic), True  # a pattern waits for its topics
@@ -169,6 +180,60 @@ def _consume(line: Line) -> None:
     click.echo(f"Processed a total of {printer.count} messages", err=True)
     if signal is not None:
         sys.exit(128 + signal)
+
+
+def _make_printer(line: Line, out: BinaryIO, maximum: int | None) -> Printer:
+    """Raises CommandError for a Java class that has no counterpart."""
+    if (formatter := line.value("formatter")) not in _FORMATTERS:
+        raise CommandError(f"--formatter {formatter} is not supported in this image; use `odradek consume --format`")
+    defaults = {"null.literal": "null", "key.separator": "\t", "line.separator": "\n", "headers.separator": ","}
+    null, tab, end, comma = (os.fsencode(line.properties.get(name, text)) for name, text in defaults.items())
+    fields = Fields(null, out.isatty())
+    key, value, header = (_deserializer(line, part, fields) for part in ("key", "value", "headers"))
+
+    def timestamp(_: TopicPartition, record: Record) -> bytes:
+        kind = b"LogAppendTime" if printer.timestamp_type == LOG_APPEND_TIME else b"CreateTime"
+        return b"NO_TIMESTAMP" if printer.timestamp_type < 0 else b"%b:%d" % (kind, record.timestamp)
+
+    def headers(_: TopicPartition, record: Record) -> bytes:
+        pairs = (b"%b:%b" % (fields.text(name.encode()), header(data)) for name, data in record.headers)
+        return comma.join(pairs) or b"NO_HEADERS"
+
+    columns: dict[str, Format] = {
+        "timestamp": timestamp,
+        "partition": lambda partition, _: b"Partition:%d" % partition.partition,
+        "offset": lambda _, record: b"Offset:%d" % record.offset,
+        "headers": headers,
+        "key": lambda _, record: key(record.key),
+        "value": lambda _, record: value(record.value),
+    }
+    shown = [column for name, column in columns.items() if line.is_true(f"print.{name}", str(name == "value"))]
+
+    def form(partition: TopicPartition, record: Record) -> bytes:
+        return tab.join([column(partition, record) for column in shown]) + end if shown else b""
+
+    printer = Printer(out, form, maximum)
+    return printer
+
+
+def _deserializer(line: Line, part: str, fields: Fields) -> Callable[[bytes | None], bytes]:
+    name = line.value(f"{part}-deserializer", line.properties.get(f"{part}.deserializer", _STRING))
+    if name == _STRING:
+        return fields.text
+    if name not in _INTEGER_BYTES:
+        raise CommandError(
+            f"the deserializer {name} is not supported in this image; use `odradek consume` with --schema-registry "
+            "or --format '%s{hex}\\n'"
+        )
+
+    def integer(data: bytes | None) -> bytes:
+        if data is None:
+            return fields.null_marker
+        if len(data) != _INTEGER_BYTES[name]:
+            raise CommandError(f"{name.removeprefix(_PACKAGE)} needs {_INTEGER_BYTES[name]} bytes, not {len(data)}")
+        return b"%d" % int.from_bytes(data, signed=True)
+
+    return integer
 
 
 def _is_provided(client: ClusterClient, topic: str) -> bool:

@@ -1,40 +1,62 @@
-"""The running container: its broker or the supervisor of several, its ZooKeeper if it is embedded, and its status."""
+"""The running container: its broker or the supervisor of several, its ZooKeeper if it is embedded, and its status.
+
+It writes the cluster id, SCRAM credentials and topics directly to ZooKeeper, and so needs no client login.
+"""
 
 from __future__ import annotations
 
+import json
 import logging
+import socket
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 from odradek.broker.assembly.cluster import finalize_initial_features
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.monitoring.logging.formats import JsonFormatter, TextFormatter
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.security.sasl import scram_changes
 from odradek.broker.server.broker_server import BrokerServer
 from odradek.broker.server.process import run_server
+from odradek.cli.connection.local_broker import LocalBroker
+from odradek.client.admin.users import new_password
 from odradek.container import health
 from odradek.container.configuration import volumes
-from odradek.container.local_broker import announce
-from odradek.container.plan import Plan, RefusedError
-from odradek.container.provisioning import TopicCreator, most_replicas, prepare_zookeeper, say
-from odradek.container.zookeeper import EmbeddedZooKeeper
+from odradek.container.configuration.topics import VARIABLE
+from odradek.container.layout import Layout
+from odradek.container.plan import Plan, RefusedError, Topic
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
+from odradek.controller.zk.session import SessionExpiredError
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.configs import ConfigEdit
+from odradek.controller.zk.znodes.machines import machine_by_broker, read_machines
+from odradek.controller.zk.znodes.payloads import encode_cluster_id
+from odradek.dev.private_files import write_private
+from odradek.dev.zookeeper.embedded import SocketZooKeeper
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.sasl.scram_credential import MECHANISMS
 from odradek.processes.count import parse_count, supervised_config
 from odradek.timer.worker import Worker
 
+LOCAL_BROKER_FILE = "local-broker.json"
+"""docker/Dockerfile names this file in ODRADEK_LOCAL_BROKER."""
 _STARTING_MS = 100
 _RUNNING_MS = 1_000
 _ALONE_MS = 30_000
 _OFFSETS_REPLICAS = "offsets.topic.replication.factor"
 _WILDCARDS = {"": "127.0.0.1", "0.0.0.0": "127.0.0.1", "::": "::1"}
+_LOOPBACK = ("localhost", "127.0.0.1", "::1")
+_ITERATIONS = 8192
 
 
 class Service:
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
-        self._zookeeper: EmbeddedZooKeeper | None = None
+        self._zookeeper: SocketZooKeeper | None = None
         self._monitor: Worker | None = None
         self._count_brokers_at_ms: float = 0
         self._has_started = False
@@ -60,7 +82,7 @@ class Service:
 
         def prepare(zk: ZkClient) -> None:
             finalize_initial_features(config, zk)  # only while there is no cluster id, which the next line may write
-            prepare_zookeeper(self._plan, zk)
+            _prepare_zookeeper(self._plan, zk)
 
         if self._plan.embedded:  # the cluster has no other broker whose id a generated one could take
             reserved = max(config.broker_id, config.get_int("reserved.broker.max.id"))
@@ -80,10 +102,10 @@ class Service:
         directories = [Path(each) for each in config.log_dirs]
         volumes.check_not_kraft(directories)
         for problem in volumes.check_writable(directories):
-            say(problem)
+            _say(problem)
         embedded = volumes.zookeeper_directory(directories) if self._plan.embedded else None
         if embedded is not None:
-            self._zookeeper = EmbeddedZooKeeper(embedded)
+            self._zookeeper = SocketZooKeeper(embedded, RefusedError)
         return embedded
 
     def _make_server(self, config: KafkaConfig, must_stop: Callable[[], bool]) -> BrokerServer:
@@ -93,23 +115,23 @@ class Service:
             config,
             must_stop=must_stop,
             make_session=partial(KazooSession, socket_path=socket_path, must_stop=must_stop),
-            prepare_zookeeper=partial(prepare_zookeeper, self._plan),
+            prepare_zookeeper=partial(_prepare_zookeeper, self._plan),
         )
         server.zookeeper_directory = embedded
         self.start_monitor(server)
         return server
 
     def start_monitor(self, server: BrokerServer) -> None:
-        announce(self._plan.layout, server.config)
+        announce_broker(self._plan.layout, server.config)
         self._count_brokers_at_ms = server.clock.monotonic_ms() + _ALONE_MS
-        topics = TopicCreator(self._plan.topics, server.context)
+        topics = _TopicCreator(self._plan.topics, server.context)
         self._monitor = Worker("container-monitor", partial(self._step, server, topics), server.clock)
         self._monitor.start()
 
-    def _step(self, server: BrokerServer, topics: TopicCreator) -> float:
+    def _step(self, server: BrokerServer, topics: _TopicCreator) -> float:
         if self._zookeeper is not None and not self._zookeeper.is_running:
             # A controlled shutdown would wait for ZooKeeper. The logs are recovered at the next start.
-            say("the embedded ZooKeeper has exited; halting the broker")
+            _say("the embedded ZooKeeper has exited; halting the broker")
             server.halt()
         problems = (f"{name}: {text}" for name, text in server.health.problems().items() if text is not None)
         problem = next(problems, None) or topics.step()
@@ -123,6 +145,113 @@ class Service:
             self._count_brokers_at_ms = float("inf")
             _warn_of_too_few_brokers(server)
         return _RUNNING_MS
+
+
+def _prepare_zookeeper(plan: Plan, zk: ZkClient) -> None:
+    """Users are written at every start, as Bitnami's image does in ZooKeeper mode. In KRaft mode it writes them only
+    once, so on the embedded ZooKeeper a changed password or a deleted user stays that way."""
+    stored_id = zk.cluster_id()
+    if stored_id is None or not plan.embedded:
+        credentials = [
+            new_password(user, mechanism, password, _ITERATIONS)
+            for user, password in plan.scram_users.items()
+            for mechanism in MECHANISMS
+        ]
+        # There is no controller yet, which may itself need the credentials to reach the brokers.
+        edit = ConfigEdit(zk, partial(zk.change_config, needs_controller=False))
+        for user, error, text in scram_changes.alter(edit, edit, [], credentials):
+            if error is not ErrorCode.NONE:
+                raise ApiError(error, f"the SCRAM user {user!r} cannot be created: {text}")
+    elif plan.scram_users:
+        _say(
+            "SCRAM users were created at the first start and do not follow KAFKA_CLIENT_USERS or "
+            "KAFKA_CLIENT_PASSWORDS; change or delete them with `odradek users`"
+        )
+    if plan.cluster_id is not None and stored_id is None:
+        # The containers of a new cluster start together.
+        zk.create_recursive(paths.CLUSTER_ID, encode_cluster_id(plan.cluster_id), fail_if_exists=False)
+    elif plan.cluster_id not in (None, stored_id):
+        _say(f"the configured cluster id has no effect: the volume belongs to cluster {stored_id}")
+
+
+def _most_replicas(context: BrokerContext) -> int:
+    """The highest replication factor that a new topic can have now."""
+    may_share = context.config.get_bool("odradek.replicas.share.machines")
+    machine_of = {} if may_share else machine_by_broker(read_machines(context.zk))
+    return len({machine_of.get(broker, broker) for broker in context.metadata_cache.snapshot.brokers})
+
+
+class _TopicCreator:
+    """Creates each missing topic as soon as there are enough brokers for its replicas."""
+
+    def __init__(self, topics: list[Topic], context: BrokerContext) -> None:
+        self._context = context
+        self._waiting = list(topics)
+        self._created: list[str] = []
+        self._announced: set[str] = set()
+
+    def step(self) -> str | None:
+        """Returns a problem for the health check while a created topic is not yet in the metadata.
+
+        A topic that waits for other brokers is no problem: their containers may be waiting for this one's health.
+        """
+        with suppress(SessionExpiredError):  # the next step has a new session, unless the broker is stopping
+            self._waiting = [topic for topic in self._waiting if not self._is_done(topic)]
+        self._created = [name for name in self._created if not self._context.metadata_cache.contains_topic(name)]
+        return f"topic {self._created[0]} is being created" if self._created else None
+
+    def _is_done(self, topic: Topic) -> bool:
+        context = self._context
+        if context.zk.topic_exists(topic.name):
+            return True
+        if _most_replicas(context) < topic.replicas:
+            if topic.name not in self._announced:
+                self._announced.add(topic.name)
+                unit = "brokers" if context.machine is None else "machines"
+                _say(f"{VARIABLE}: topic {topic.name} will be created when {topic.replicas} {unit} are running")
+            return False
+        racks = {number: broker.rack for number, broker in context.metadata_cache.snapshot.brokers.items()}
+        try:
+            assignment = context.zk_admin.place(racks, topic.partitions, topic.replicas)
+            context.zk_admin.create_topic(topic.name, assignment, topic.config)
+        except ApiError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                _say(f"{VARIABLE}: topic {topic.name} cannot be created: {error}")
+        else:
+            self._created.append(topic.name)
+            _say(f"created topic {topic.name}")
+        return True
+
+
+def announce_broker(layout: Layout, config: KafkaConfig) -> None:
+    """Tells the commands in the container how to reach its broker."""
+    write_private(
+        layout.runtime / LOCAL_BROKER_FILE, json.dumps(describe_broker(config, socket.gethostname())._asdict()).encode()
+    )
+
+
+def describe_broker(config: KafkaConfig, hostname: str) -> LocalBroker:
+    """Prefers a listener that needs no login, and then the inter-broker listener, which every broker can reach."""
+    advertised = [
+        each for each in config.advertised_listeners if each.listener_name != config.control_plane_listener_name
+    ]
+    plain = [each for each in advertised if each.security_protocol == "PLAINTEXT"]
+    chosen = max(plain or advertised, key=lambda each: each.listener_name == config.inter_broker_listener_name)
+    published = {each.listener_name for each in plain if each.host in _LOOPBACK and each != chosen}
+    is_reachable = chosen.listener_name == config.inter_broker_listener_name
+    ports = [each.port for each in config.listeners if is_reachable and each.listener_name in published]
+    return LocalBroker(
+        _address(chosen.host or hostname, chosen.port),
+        [_address(host, port) for port in ports for host in (*_LOOPBACK, hostname)],
+    )
+
+
+def _address(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def _say(line: str) -> None:
+    print(f"odradek: {line}", file=sys.stderr, flush=True)
 
 
 def _print_kafkas_lines(config: KafkaConfig, *, is_kraft: bool) -> None:
@@ -144,10 +273,10 @@ def _plaintext(server: BrokerServer) -> tuple[str, int] | None:
 
 def _warn_of_too_few_brokers(server: BrokerServer) -> None:
     """A Bitnami or wurstmeister service that is not recognised as one gets Kafka's default of 3, not 1."""
-    config, brokers = server.config, most_replicas(server.context)
+    config, brokers = server.config, _most_replicas(server.context)
     if _OFFSETS_REPLICAS not in config.originals and brokers < config.get_int(_OFFSETS_REPLICAS):
         unit = "brokers" if server.context.machine is None else "machines"
-        say(
+        _say(
             f"consumer groups need {config[_OFFSETS_REPLICAS]} {unit} and the cluster has {brokers}; if no more will "
             f"join, set KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR={brokers}"
         )

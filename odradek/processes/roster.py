@@ -2,18 +2,25 @@
 
 An id is written to ZooKeeper before its process starts, and the process stores it in its `meta.properties`. Either copy
 restores the other, so a start that is interrupted, a replaced disk and a restored ZooKeeper all keep the ids.
+
+A process joins its machine when it is new, or when an earlier start has left it out, so that no change could reach it.
+It then takes the first process's dynamic configs, such as listeners and key stores. From then on its configs are its
+own, and a start does not touch them.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping
+import os
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
 
 from odradek.broker.cluster.registration import checked_id, generated_id
+from odradek.broker.config.dynamic.checks import LISTENER_KEYS
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.config.ports import shifted_value
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes.brokers import MAX_BROKER_ID
 from odradek.controller.zk.znodes.machines import MACHINES, machine_by_broker, read_machines, write_machine
@@ -22,11 +29,13 @@ from odradek.log.errors import InconsistentMetadataError, StorageError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.meta_properties import check_meta_properties, read_meta_properties
 from odradek.log.files.names import DirectoryKind
+from odradek.processes import settings
 from odradek.processes.count import numbers_on_disk
-from odradek.processes.inheritance import inherit, note_left_out, was_left_out
 from odradek.processes.settings import log_dirs_of
 
 logger = logging.getLogger("processes")
+_LEFT_OUT = ".left-out"
+_OF_LISTENERS = (*LISTENER_KEYS, "listener.name.", "ssl.", "sasl.")
 
 
 def enrol(config: KafkaConfig, zk: ZkClient, count: int) -> dict[int, int]:
@@ -43,9 +52,9 @@ def enrol(config: KafkaConfig, zk: ZkClient, count: int) -> dict[int, int]:
     write_machine(zk, ids)
     running = {number: ids[number] for number in sorted(ids) if number in wanted or ids[number] in assigned()}
     if joining := [n for n, broker in running.items() if n and _is_joining(config, zk, n, broker, assigned)]:
-        inherit(config, zk, running, joining)
+        _inherit(config, zk, running, joining)
     for number in sorted(on_disk - running.keys()):
-        note_left_out(config, number)
+        _note_left_out(config, number)
         logger.warning(
             "process %d is left out, since it has no replicas; if you do not need its files, remove %s",
             number,
@@ -62,7 +71,7 @@ def enrol(config: KafkaConfig, zk: ZkClient, count: int) -> dict[int, int]:
 def _is_joining(config: KafkaConfig, zk: ZkClient, number: int, broker: int, assigned: Callable[[], set[int]]) -> bool:
     """A process that has replicas but no stored id is not new: its disks were replaced."""
     has_no_id = _stored_id(config, number, zk.cluster_id()) is None
-    return was_left_out(config, number) or (has_no_id and broker not in assigned())
+    return _was_left_out(config, number) or (has_no_id and broker not in assigned())
 
 
 def _identify(
@@ -145,3 +154,40 @@ def _explain_surplus(config: KafkaConfig, surplus: Mapping[int, int], assigned: 
                 number,
                 ", ".join(log_dirs_of(config, number)),
             )
+
+
+def _note_left_out(config: KafkaConfig, number: int) -> None:
+    for marker in _markers(config, number):
+        with suppress(OSError):
+            marker.touch()
+
+
+def _was_left_out(config: KafkaConfig, number: int) -> bool:
+    return any(map(os.path.exists, _markers(config, number)))
+
+
+def _inherit(config: KafkaConfig, zk: ZkClient, running: Mapping[int, int], joining: Collection[int]) -> None:
+    """`running` has the broker id by process number. Raises `ConfigError`, `OSError`, `ZkError` and `PayloadError`.
+
+    Passwords are copied as they are stored, since all processes have the same `password.encoder.secret`.
+    """
+    first = zk.config(f"brokers/{running[0]}")
+    in_force = config.with_listeners({key: first[key] for key in LISTENER_KEYS if key in first})
+    settings.check(in_force, running)
+    settings.try_ports(in_force, joining)
+    for number in joining:
+        path, offset = f"brokers/{running[number]}", settings.port_offset(config, number)
+        stored = zk.config(path)
+        own = {key: text for key, text in stored.items() if not key.startswith(_OF_LISTENERS)}
+        own |= {key: shifted_value(key, text, offset) for key, text in first.items()}
+        if own != stored:
+            zk.set_config(path, own, needs_controller=False)
+            endpoints = ", ".join(map(str, settings.endpoints_of(in_force, number)))
+            logger.info("process %d takes the dynamic configs of process 0, and listens on %s", number, endpoints)
+        for marker in _markers(config, number):
+            with suppress(OSError):
+                marker.unlink()
+
+
+def _markers(config: KafkaConfig, number: int) -> list[Path]:
+    return [Path(each, _LEFT_OUT) for each in settings.log_dirs_of(config, number)]

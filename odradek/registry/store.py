@@ -1,28 +1,33 @@
-"""Keeps the state up to date with the topic, and commits changes as the writer. Used on the event loop."""
+"""Keeps the state up to date with the topic, and commits changes as the writer. Used on the event loop.
+
+All instances write to `_schemas` in transactions under one transactional id. Starting an epoch of that id settles the
+previous epoch's open transaction, and from then on the brokers refuse that epoch. So after an instance has read up to
+its first write, no other can have committed a record that it has not seen.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from typing import Any, TypeVar
 
-from odradek.client.producer import ProduceError
+from odradek.client.errors import CommandError
+from odradek.client.outgoing import Batch
+from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.client.routing import is_retriable
-from odradek.client.transaction import TransactionFencedError
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.client.transaction import Transaction, TransactionError, TransactionFencedError
+from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.registry.errors import Code, RestError
-from odradek.registry.fence import FAILURES, Epoch, UncertainCommitError
 from odradek.registry.records import Record, Writer, writer_record
 from odradek.registry.settings import Change
 from odradek.registry.state import State
 from odradek.registry.topic import SchemasTopic, TopicLostError, UnsafePolicyError
 
 logger = logging.getLogger("registry")
-
 T = TypeVar("T")
-
 CATCH_UP_MS = 10_000
 POLICY_INTERVAL_S = 30
 _POLICY_TIMEOUT_MS = 2_000
@@ -36,6 +41,11 @@ _FENCED = (
     ErrorCode.UNKNOWN_PRODUCER_ID,
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
 )
+FAILURES = (CommandError, TransactionError, ApiError, ProtocolError, OSError)
+"""What a call to the cluster may raise."""
+_STEP_TIMEOUT_MS = 15_000
+_TRANSACTION_TIMEOUT_MS = 30_000
+_SETTINGS = ProducerSettings(request_timeout_ms=_STEP_TIMEOUT_MS, delivery_timeout_ms=_STEP_TIMEOUT_MS)
 
 
 class NotWriterError(Exception):
@@ -43,6 +53,49 @@ class NotWriterError(Exception):
 
     def __init__(self, *, may_be_written: bool = False) -> None:
         self.may_be_written = may_be_written
+
+
+class UncertainCommitError(CommandError):
+    """The transaction may have been committed. The next epoch settles it."""
+
+
+def transactional_id(topic: str) -> str:
+    return f"odradek-registry-{topic}"
+
+
+class Epoch:
+    """One epoch of the transactional id. Every call blocks. After an error, only a new epoch may write."""
+
+    def __init__(self, topic: SchemasTopic) -> None:
+        client = topic.client
+        self._topic = topic
+        self._transaction = Transaction(client, client.clock, transactional_id(topic.partition.topic), _STEP_TIMEOUT_MS)
+        self._transaction.begin(_TRANSACTION_TIMEOUT_MS)
+        self._producer = Producer(client, client.clock, _SETTINGS, self._transaction, on_stored=self._on_stored)
+        self._end: int | None = None
+
+    def commit(self, records: Sequence[Record]) -> int:
+        """Write all records or none. Returns an offset that a reader of committed records reaches only after them."""
+        topic, now = self._topic, self._topic.client.clock.wall_ms()
+        try:
+            with contextlib.closing(self._producer):
+                self._producer.send(topic.partition, [Batch.of([(now, key, value, ()) for key, value in records])])
+                self._producer.flush()
+            topic.check_identity()
+            end = self._end or topic.high_watermark(_STEP_TIMEOUT_MS)
+        except CommandError:
+            with contextlib.suppress(*FAILURES):
+                self._transaction.end(committed=False)
+            raise
+        try:
+            self._transaction.end(committed=True)
+        except FAILURES as error:
+            raise UncertainCommitError(f"the commit was not acknowledged: {error}") from error
+        return end
+
+    def _on_stored(self, _: object, batch: Batch, offset: int) -> None:
+        """A broker that recognizes a retried batch may not report its offset."""
+        self._end = offset + batch.count if offset >= 0 else None
 
 
 class Store:

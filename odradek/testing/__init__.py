@@ -20,8 +20,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from odradek.cluster import Cluster
 from odradek.errors import ClusterError
-from odradek.testing.env_file import read_env_file
-from odradek.testing.environment import broker_settings, normalized, with_host_paths
+from odradek.testing.environment import broker_settings, normalized, read_env_file, with_host_paths
 from odradek.testing.handle import BrokerHandle, NeedsDockerError, WaitStrategy, check_strategy, wait_until_ready
 from odradek.testing.listeners import PLAINTEXT, ListenerPlan, plan_listeners
 

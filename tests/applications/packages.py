@@ -6,7 +6,7 @@ import sys
 import venv
 from pathlib import Path
 
-from odradek.dev.zookeeper.java import find_java
+from odradek.dev.zookeeper.apache import find_java
 from tests.reference.kafka import FETCH_TIMEOUT_S, cache_folder
 from tests.support.fetched import fetched_once
 from tests.support.prerequisites import require, unavailable

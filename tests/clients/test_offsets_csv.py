@@ -13,8 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.cli.admin.group_offsets_csv import read_csv, to_csv
-from odradek.cli.admin.offset_import import offsets_of_file
+from odradek.cli.admin.group_offsets_csv import offsets_of_file, read_csv, to_csv
 from odradek.log.topic_partition import TopicPartition
 from tests.clients.group_harness import Members, group_name, produce
 from tests.clients.offsets import committed_offsets, wait_committed

@@ -18,8 +18,7 @@ from odradek import Cluster, ClusterError
 from odradek.dev.children.child import ODRADEK, LoggedServer, free_ports, is_listening
 from odradek.dev.children.parent import METHOD
 from odradek.dev.children.template import owner
-from odradek.dev.children.template.conditions import READ_AT_START, SWITCH
-from odradek.dev.children.template.owner import TEMPLATE
+from odradek.dev.children.template.owner import READ_AT_START, SWITCH, TEMPLATE
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.process_table import (

@@ -13,10 +13,11 @@ from confluent_kafka import Consumer, KafkaError, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 from odradek.container.layout import Layout
-from odradek.container.zookeeper import EmbeddedZooKeeper
+from odradek.container.plan import RefusedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.dev.children.child import ODRADEK, ManagedProcess, free_ports, is_listening
+from odradek.dev.zookeeper.embedded import SocketZooKeeper
 from tests.support import wire
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.container import Container, health_script
@@ -393,7 +394,7 @@ def test_only_a_new_kraft_node_gets_kafka4_by_default(container, first, has_kafk
 
 def test_the_command_in_the_refusal_removes_a_stored_placeholder(container):
     variables = kraft(*free_ports(2))
-    zookeeper = EmbeddedZooKeeper(container.mount("/var/lib/kafka/data") / "embedded-zookeeper")
+    zookeeper = SocketZooKeeper(container.mount("/var/lib/kafka/data") / "embedded-zookeeper", RefusedError)
     try:
         session = KazooSession("127.0.0.1", socket_path=zookeeper.socket_path)
         session.start()

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 from confluent_kafka import Consumer
 
-from odradek.cli.records.bench_consume import ConsumeLoad
+from odradek.cli.records.bench_loads import ConsumeLoad
 from odradek.cli.records.consume import EARLIEST, Reader
 from odradek.container.kafka_tools import run as run_tool
 from odradek.log.records.record import BatchBuilder

@@ -16,7 +16,7 @@ from py4j.protocol import Py4JJavaError
 
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.security.principal_mapping import NoMatchingRule, PrincipalMapper
-from odradek.dev.zookeeper.java import find_java
+from odradek.dev.zookeeper.apache import find_java
 from odradek.network.tls.certificates import distinguished_name, not_after, subject
 from tests.reference import kafka
 

@@ -12,7 +12,7 @@ from kazoo.exceptions import NoAuthError
 from odradek.cli.terminal.progress import ByteProgress
 from odradek.dev import demo
 from odradek.dev.children.child import free_ports
-from odradek.dev.zookeeper.java import find_java
+from odradek.dev.zookeeper.apache import find_java
 from odradek.log.records.checksum import crc32c
 from odradek.schemas.registry.client import JSON, Schema
 from odradek.spark_jobs.driver.session import Files, class_is_there

@@ -13,7 +13,7 @@ import subprocess
 from pathlib import Path
 
 from odradek.client.errors import MissingPrerequisiteError
-from odradek.dev.zookeeper.java import find_java
+from odradek.dev.zookeeper.apache import find_java
 from tests import tiers
 from tests.support import prerequisites
 from tests.support.fetched import fetched_once

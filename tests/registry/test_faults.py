@@ -16,7 +16,7 @@ import pytest
 
 from odradek.dev.children.child import free_ports
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR
-from odradek.registry.fence import transactional_id
+from odradek.registry.store import transactional_id
 from tests.support.polling import eventually
 from tests.support.registry import Registry, Rest, avro
 

@@ -13,10 +13,9 @@ from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs
 from odradek.dev.children.child import free_ports
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.registry.errors import RestError
-from odradek.registry.fence import FAILURES, Epoch
 from odradek.registry.records import Record, Writer
 from odradek.registry.settings import Change
-from odradek.registry.store import Store
+from odradek.registry.store import FAILURES, Epoch, Store
 from odradek.registry.topic import SchemasTopic
 from tests.registry.topics import REDPANDA, fill
 from tests.support.commands import run

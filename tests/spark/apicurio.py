@@ -12,7 +12,7 @@ from pathlib import Path
 
 from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.dev.polling import wait_until
-from odradek.dev.zookeeper.java import find_java
+from odradek.dev.zookeeper.apache import find_java
 from tests.reference.kafka import cache_folder
 from tests.support.cluster import CLOCK, HOST
 from tests.support.fetched import extract, fetched_once

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import NameOID
 
-from odradek.dev.zookeeper.java import find_java
+from odradek.dev.zookeeper.apache import find_java
 
 PASSWORD = "store-secret"
 _PEM = serialization.Encoding.PEM

@@ -19,7 +19,7 @@ from benchmarks.matrix.measure import COMPILING
 from benchmarks.matrix.records import event
 from benchmarks.method.rounds import percentile
 from benchmarks.method.targets import ROOT, cpu_seconds
-from odradek.dev.zookeeper.java import find_java
+from odradek.dev.zookeeper.apache import find_java
 from tests.reference import kraft
 from tests.reference.kafka import libraries
 from tests.support.polling import is_readable

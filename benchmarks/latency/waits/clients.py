@@ -13,7 +13,7 @@ import aiokafka
 import confluent_kafka
 import kafka
 
-from odradek.dev.zookeeper.java import find_java
+from odradek.dev.zookeeper.apache import find_java
 from tests.reference import kraft
 from tests.reference.kafka import libraries
 

@@ -15,25 +15,44 @@ from odradek.broker.admin.configs import (
     LOGGER_RESOURCE,
     TOPIC_RESOURCE,
 )
+from odradek.broker.config.group_config import ALL_GROUP_KEYS
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.definition import ConfigError, ConfigKey
+from odradek.broker.config.keys.topic import TOPIC_KEYS
+from odradek.broker.config.ports import PORT_KEYS, check_apart, shifted_value
 from odradek.cli.admin.config_changes import HIDDEN, Value, change, configs_of, quotas_of
-from odradek.cli.admin.config_completion import complete_assignment, complete_key
-from odradek.cli.admin.config_entities import Entity, chosen, entity_options
-from odradek.cli.admin.machine_configs import changes_by_process, warn_of_siblings
+from odradek.cli.admin.config_entities import Entity, Part, chosen, entity_options
 from odradek.cli.connection.client import bootstrap_option, cluster, instead_of_brokers
 from odradek.cli.terminal.config_texts import add_config, config_value, key_value, properties
-from odradek.cli.terminal.output import line, listing, say
+from odradek.cli.terminal.output import line, listing, say, warn
 from odradek.cli.terminal.table import escaped
 from odradek.client.errors import CommandError
-from odradek.client.placement.machines import machine_of
+from odradek.client.placement.machines import ask_machines, machine_of, named
 from odradek.client.refusals import check_code
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 
+_Changes = dict[str, str | None]
+_KEYS: dict[str, Mapping[str, ConfigKey]] = {"topics": TOPIC_KEYS, "groups": ALL_GROUP_KEYS, "brokers": BROKER_KEYS}
 dry_run_option = click.option(
     "--dry-run", is_flag=True, help="Validate the change on the broker and show it, without applying it."
 )
+
+
+def _complete_key(context: click.Context, _parameter: click.Parameter, incomplete: str) -> list[str]:
+    """The keys that start with `incomplete`. The cluster is not asked."""
+    try:
+        kind = chosen(context.params).kind
+    except CommandError:
+        return []
+    return sorted(name for name in _KEYS.get(kind.name, ()) if name.startswith(incomplete))
+
+
+def _complete_assignment(context: click.Context, parameter: click.Parameter, incomplete: str) -> list[str]:
+    """As `_complete_key`, for `KEY=VALUE`."""
+    return [f"{name}=" for name in _complete_key(context, parameter, incomplete)]
 
 
 @click.group("configs")
@@ -124,7 +143,7 @@ def _print(found: Mapping[str, list[Value]]) -> None:
 
 
 @command.command("set")
-@click.argument("pairs", nargs=-1, metavar="[KEY=VALUE]...", shell_complete=complete_assignment)
+@click.argument("pairs", nargs=-1, metavar="[KEY=VALUE]...", shell_complete=_complete_assignment)
 @entity_options
 @bootstrap_option
 @click.option(
@@ -161,7 +180,7 @@ def set_(
 
 
 @command.command("delete")
-@click.argument("keys", nargs=-1, metavar="[KEY]...", shell_complete=complete_key)
+@click.argument("keys", nargs=-1, metavar="[KEY]...", shell_complete=_complete_key)
 @entity_options
 @bootstrap_option
 @click.option(
@@ -226,18 +245,59 @@ def _change(bootstrap_server: str, entity: Entity, wanted: dict[str, str | None]
     if not entity.is_one:
         raise CommandError(f"cannot change {entity} at once: specify one entity with --entity-name", exit_code=2)
     with cluster(bootstrap_server) as client:
-        planned = changes_by_process(client, entity, wanted) if entity.is_machine else {entity: wanted}
+        planned = _changes_by_process(client, entity, wanted) if entity.is_machine else {entity: wanted}
         before = {each: _before(client, each) for each in planned}
         # A request that is wrong in one key or for one process shall change no other, on brokers of any kind.
         for each, values in planned.items():
             change(client, each, values, validate_only=True)
         if not entity.is_machine:
-            warn_of_siblings(client, entity)
+            _warn_of_siblings(client, entity)
         for each, values in planned.items():
             if not dry_run:
                 change(client, each, values, validate_only=False)
             changes = [_show_change(each, key, before[each].get(key), value, dry_run) for key, value in values.items()]
             line(f"Nothing was changed in {each}." if dry_run or not any(changes) else f"Changed {each}.")
+
+
+def _changes_by_process(
+    client: ClusterClient, entity: Entity, wanted: Mapping[str, str | None]
+) -> dict[Entity, _Changes]:
+    """`wanted` has the ports of the first process. Raises CommandError unless all processes can change."""
+    broker = int(entity.name or "")
+    machine = machine_of(client, broker)
+    if down := set(machine.brokers) - client.brokers().keys():
+        raise CommandError(
+            f"cannot reach {named(down)} of this machine, so nothing was changed; every process must be running and "
+            "have the listener that this command connects to"
+        )
+    offsets = dict(zip(machine.brokers, machine.port_offsets or [0] * len(machine.brokers), strict=True))
+    if any(map(wanted.get, PORT_KEYS)):
+        if len(set(offsets.values())) < len(offsets):
+            raise CommandError("this machine's release does not report its ports; upgrade it, or use --broker")
+        if offsets[broker]:
+            raise CommandError(f"specify the ports of the first process, with --machine {machine.brokers[0]}", 2)
+    try:
+        for key, text in wanted.items():
+            check_apart(key, text or "", offsets.values())
+    except ConfigError as error:
+        raise CommandError(str(error)) from None
+    return {
+        Entity((Part(entity.kind, str(each)),)): {
+            key: text and shifted_value(key, text, offset) for key, text in wanted.items()
+        }
+        for each, offset in offsets.items()
+    }
+
+
+def _warn_of_siblings(client: ClusterClient, entity: Entity) -> None:
+    """Names the other processes of the machine, if the entity is one broker."""
+    if entity.kind.resource not in (BROKER_RESOURCE, LOGGER_RESOURCE) or not entity.name:
+        return
+    broker = int(entity.name)
+    machine = ask_machines(client, [broker]).supervised.get(broker)
+    if machine and (others := set(machine.brokers) - {broker}):
+        remedy = f"; --machine {machine.brokers[0]} changes all" if entity.kind.resource == BROKER_RESOURCE else ""
+        warn(f"this does not change {named(others)} on the same machine{remedy}")
 
 
 def _before(client: ClusterClient, entity: Entity) -> dict[str, Value]:

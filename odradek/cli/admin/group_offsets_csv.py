@@ -12,14 +12,16 @@ import csv
 import io
 import re
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
+from odradek.cli.terminal.output import warn
 from odradek.client.errors import CommandError
+from odradek.client.groups.offsets import Target, as_partitions, new_offsets
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.inputs.text_files import TextError, decode, read_stream, read_text
 
 Offsets = dict[TopicPartition, int]
-
 _COLUMNS = ["group", "topic", "partition", "offset"]
 _FORMS = "TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET"
 _MAX_ROW = 100_000  # a group id has at most 32,767 bytes, and quoting may double them
@@ -76,6 +78,42 @@ def read_csv(path: str, warn: Callable[[str], None] = lambda text: None) -> dict
         raise CommandError(f"--from-file {path!r} cannot be read: {error.strerror}", exit_code=2) from None
     except (TextError, _BadRow) as error:
         raise CommandError(f"--from-file {path}: {error}", exit_code=2) from None
+
+
+def offsets_of_file(path: str, groups: Sequence[str]) -> dict[str, Offsets]:
+    """The file's offsets for these groups; without any, for all that it names. Raises CommandError."""
+    found = read_csv(path, lambda text: warn(f"{source_name(path)}, {text}"))
+    if None in found:
+        if len(groups) != 1:
+            raise CommandError(f"{source_name(path)} has no group column: specify exactly one GROUP", exit_code=2)
+        return {groups[0]: found[None]}
+    named = {group: offsets for group, offsets in found.items() if group is not None}
+    missing = [group for group in groups if group not in named]
+    if missing:
+        raise CommandError(
+            f"{source_name(path)} has no offsets for group {missing[0]}; it has offsets for {', '.join(named)}",
+            exit_code=2,
+        )
+    return {group: named[group] for group in groups or named}
+
+
+def within_logs(client: ClusterClient, group: str, wanted: Offsets, topics: Sequence[str]) -> Offsets:
+    """The offsets, of `topics` if there are any. As in Kafka's tool, one outside its log moves to the nearest end.
+
+    Raises CommandError for a partition that does not exist.
+    """
+    chosen = set(as_partitions(client, topics))
+    partitions = sorted(each for each in wanted if not topics or each in chosen)
+    known = {topic: client.topic(topic).partitions for topic in {each.topic for each in partitions}}
+    for each in partitions:
+        if each.partition not in known[each.topic]:
+            raise CommandError(f"topic {each.topic} has no partition {each.partition}")
+    starts, ends = (new_offsets(client, partitions, {}, Target(kind)) for kind in ("to_earliest", "to_latest"))
+    found = {each: min(max(wanted[each], starts[each]), ends[each]) for each in partitions}
+    for each, offset in found.items():
+        if offset != wanted[each]:
+            warn(f"group {group}: offset {wanted[each]} is outside the log of {each}; using {offset}")
+    return found
 
 
 class _BadRow(Exception):

@@ -8,8 +8,14 @@ from typing import Any
 import click
 
 from odradek.cli.admin import share_groups
-from odradek.cli.admin.group_offsets_csv import Offsets, export_warnings, source_name, to_csv
-from odradek.cli.admin.offset_import import offsets_of_file, within_logs
+from odradek.cli.admin.group_offsets_csv import (
+    Offsets,
+    export_warnings,
+    offsets_of_file,
+    source_name,
+    to_csv,
+    within_logs,
+)
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.replicas.reassignment_files import by_topic
 from odradek.cli.terminal.output import is_for_people, note, prefer, rows, say, warn

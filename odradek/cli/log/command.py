@@ -1,27 +1,53 @@
-"""``odradek log``: look into the files of a data directory, and check them."""
+"""``odradek log``: dump and verify log files, and have running brokers scrub, give up or list what is damaged."""
 
 from __future__ import annotations
 
 import contextlib
+import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 import click
+from rich.filesize import decimal
 
-from odradek.cli.log import give_up, scrub, set_aside
+from odradek.cli.connection.client import bootstrap_option, cluster
+from odradek.cli.connection.lost_responses import is_outcome_unknown
+from odradek.cli.connection.presence import no_topics
 from odradek.cli.log.decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
-from odradek.cli.terminal.output import is_for_people, item, line, output_option
+from odradek.cli.replicas.log_dirs import TIMEOUT_MS, chosen_brokers, held_back_on
+from odradek.cli.replicas.reassignment_files import names
+from odradek.cli.replicas.reassignments import current_replicas
+from odradek.cli.terminal.option_types import Milliseconds
+from odradek.cli.terminal.output import is_for_people, item, line, note, output_option, rows, say, warn
+from odradek.client.admin.damage import damaged, unchecked
+from odradek.client.cures import describe
 from odradek.client.errors import CommandError
+from odradek.client.refusals import check_code
+from odradek.dev.polling import wait_until
 from odradek.log.errors import LogError
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
 from odradek.log.tools.verify import Severity, Verifier, is_log_directory, log_bytes
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.delete_records import DeleteRecordsRequest
+from odradek.network.protocol.messages.describe_log_dirs import (
+    DescribableLogDirTopic,
+    DescribeLogDirsRequest,
+    DescribeLogDirsResponse,
+    SetAsideFile,
+)
+from odradek.network.protocol.replica_tags import GivenUp, GiveUp, carried, tags_of
 from odradek.platform import IS_WINDOWS
 from odradek.platform.files import long_path, plain_path
 from odradek.timer.plurals import counted
 
 DECODERS = {"offsets": offsets_decoder, "transactions": transaction_log_decoder, "share": share_state_decoder}
+_GIVE_UP_MS = 600_000
+_ELECTION_MS = 60_000
+_LOOK_MS = 250
 
 
 class _LogPath(click.Path):
@@ -34,11 +60,6 @@ class _LogPath(click.Path):
 @click.group("log")
 def command() -> None:
     """Dump and verify log files, and deal with damage."""
-
-
-command.add_command(scrub.command)
-command.add_command(give_up.command)
-command.add_command(set_aside.command)
 
 
 @command.command("dump")
@@ -181,3 +202,189 @@ class _Progress:
         yield
         if self._enabled:
             self._bar.start()
+
+
+@command.command("scrub")
+@bootstrap_option
+@click.option("--broker-list", metavar="0,1,2", help="Only the brokers with these ids.")
+@click.option("--topic", "topics", multiple=True, help="Only replicas of this topic; may be repeated.")
+@click.option("--wait-ms", default=0, type=Milliseconds(0), help="Wait up to this long for the result.")
+def scrub(bootstrap_server: str, broker_list: str | None, topics: tuple[str, ...], wait_ms: int) -> None:
+    """Have running brokers check their replicas for damage now, at odradek.log.scrub.bytes.per.second.
+
+    With --wait-ms, it lists the damage that has not been repaired yet, and exits with 1 if there is any, or if a
+    replica has not been checked completely. Requires Describe and Alter on the cluster.
+    """
+    with cluster(bootstrap_server) as client:
+        metadata = client.metadata(list(topics) or None)
+        if missing := [name for name in topics if name not in metadata.topics or metadata.topics[name].error]:
+            raise CommandError(no_topics(missing))
+        named = [
+            DescribableLogDirTopic(topic=name, partitions=list(metadata.topics[name].partitions)) for name in topics
+        ]
+        start = DescribeLogDirsRequest(topics=named or None, include_damage=True, start_scrub=True)
+        answers = {broker: _ask_of_scrub(client, broker, start) for broker in chosen_brokers(client, broker_list)}
+        skipped = [
+            f"broker {broker} is Apache Kafka or an earlier release, which has no scrub"
+            for broker, answer in answers.items()
+            if answer.scrub_age_ms < 0
+        ]
+        answers = {broker: answer for broker, answer in answers.items() if answer.scrub_age_ms >= 0}
+        if not answers:
+            raise CommandError("; ".join(["no broker has started a scrub", *skipped]))
+        if broker_list is None:
+            hosts = {n for topic in metadata.topics.values() for p in topic.partitions.values() for n in p.replicas}
+            skipped += [f"broker {broker} is not running" for broker in sorted(hosts - metadata.brokers.keys())]
+        if not wait_ms:
+            for reason in skipped:
+                warn(f"{reason}, so its replicas are not checked")
+            note(f"Started a scrub on {counted(len(answers), 'broker')}; `odradek cluster health` shows what it finds.")
+            return
+
+        first = dict(answers)
+
+        def has_finished() -> bool:
+            for broker in [broker for broker, answer in answers.items() if answer.scrub_pending]:
+                answers[broker] = _ask_of_scrub(client, broker, DescribeLogDirsRequest(topics=[], include_damage=True))
+            return not any(answer.scrub_pending for answer in answers.values())
+
+        wait_until(has_finished, client.clock, wait_ms, _LOOK_MS)
+    found = [each for each in damaged(metadata, answers) if not topics or each.partition.topic in topics]
+    if found:
+        table = [[*each.partition, each.broker, each.first_offset, each.last_offset, each.reason] for each in found]
+        rows(["TOPIC", "PARTITION", "BROKER", "FIRST-OFFSET", "LAST-OFFSET", "REASON"], table)
+    directories = [(broker, each) for broker, answer in answers.items() for each in answer.results]
+    if down := [f"{each.log_dir} of broker {broker}" for broker, each in directories if each.error_code]:
+        raise CommandError(f"the result is not certain for log directories that have failed or hang: {', '.join(down)}")
+    if pending := sum(answer.scrub_pending for answer in answers.values()):
+        raise CommandError(f"the scrub goes on, with {counted(pending, 'segment')} left")
+    skipped += [f"broker {n} has restarted" for n in first if first[n].scrub_started_ms != answers[n].scrub_started_ms]
+    if skipped := skipped + unchecked(answers, topics):
+        raise CommandError(f"the scrub is incomplete: {'; '.join(skipped)}")
+    if found:
+        raise CommandError(f"{counted(len(found), 'damaged range')} not repaired yet")
+    note("The scrub has finished, and no damage is left.")
+
+
+def _ask_of_scrub(client: ClusterClient, broker: int, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse:
+    response: DescribeLogDirsResponse = client.call_broker(broker, request, TIMEOUT_MS)
+    check_code(response.error_code, None, f"scrub on broker {broker}")
+    return response
+
+
+@command.command("give-up")
+@click.argument("partition", metavar="[TOPIC:PARTITION]", required=False)
+@bootstrap_option
+@click.option("--force", is_flag=True, help="Also while a replica or the remote store cannot be reached.")
+@click.option(
+    "--missing",
+    is_flag=True,
+    help="In place of TOPIC:PARTITION, give up every partition whose only copy is missing on its running broker, "
+    "including the internal ones. They start with empty logs.",
+)
+def give_up(partition: str | None, bootstrap_server: str, force: bool, missing: bool) -> None:
+    """Give up the damaged offsets of a partition that no replica has intact, so that consumers can continue.
+
+    Their records are lost; the damaged bytes are kept in .salvaged files. Whatever another copy has is repaired
+    instead. Requires Delete on the topic.
+    """
+    if missing == (partition is not None):
+        raise CommandError("specify exactly one of TOPIC:PARTITION and --missing", exit_code=2)
+    if partition is not None:
+        _give_up_damage(partition, bootstrap_server, force)
+        return
+    with cluster(bootstrap_server) as client:
+        _give_up_missing(client)
+
+
+def _give_up_missing(client: ClusterClient) -> None:
+    def missing_on(broker: int) -> list[TopicPartition]:
+        return [TopicPartition(each.topic, each.partition) for each in held_back_on(client, broker).missing]
+
+    by_broker = {broker: found for broker in sorted(client.brokers()) if (found := missing_on(broker))}
+    if not by_broker:
+        note("Nothing was given up: no running broker lacks the only copy of a partition.")
+        return
+    request = DeleteRecordsRequest(unknown_tags=tags_of(GiveUp(is_for_missing=True)))
+    for broker, partitions in by_broker.items():
+        outcome = carried(client.call_broker(broker, request, _ELECTION_MS), GivenUp) or GivenUp()
+        check_code(outcome.error_code, None, f"the partitions of broker {broker}")
+        say(f"Gave up the records of {names(partitions)}.", broker=broker, given_up=list(map(str, sorted(partitions))))
+    given_up = {each for partitions in by_broker.values() for each in partitions}
+
+    def are_led() -> bool:
+        topics = client.metadata().topics.values()
+        unled = ((topic.name, number) for topic in topics for number, it in topic.partitions.items() if it.leader < 0)
+        return given_up.isdisjoint(unled) and not any(map(missing_on, by_broker))
+
+    if not wait_until(are_led, client.clock, _ELECTION_MS):
+        raise CommandError("some of these partitions have no leader yet; see `odradek cluster health`")
+
+
+def _give_up_damage(partition: str, bootstrap_server: str, force: bool) -> None:
+    match = re.fullmatch(r"([^:]+):([0-9]{1,9})", partition)
+    if match is None:
+        raise CommandError(f"{partition!r} is not TOPIC:PARTITION", exit_code=2)
+    tp = TopicPartition(match[1], int(match[2]))
+    request = DeleteRecordsRequest(
+        unknown_tags=tags_of(GiveUp(topic=tp.topic, partition=tp.partition, is_forced=force))
+    )
+    with cluster(bootstrap_server) as client:
+        current_replicas(client, [tp])  # names one that does not exist
+        outcome = carried(client.call_leader(*tp, request, _GIVE_UP_MS), GivenUp)
+    if outcome is None:
+        raise CommandError(f"the leader of {tp} is Apache Kafka or an earlier release, which cannot give offsets up")
+    if outcome.offsets:
+        found = [[*tp, each.start, each.end - 1] for each in outcome.offsets]
+        rows(["TOPIC", "PARTITION", "FIRST-OFFSET", "LAST-OFFSET"], found)
+    if outcome.error_code == ErrorCode.REPLICA_NOT_AVAILABLE:
+        raise CommandError(f"{tp}: {outcome.error_message}; bring that copy back, or give it up too with --force")
+    if outcome.error_code:
+        raise CommandError(f"{tp}: {describe(outcome.error_code, outcome.error_message or None)}")
+    if is_outcome_unknown():
+        note(f"This report may lack offsets that were given up; see the log of the leader of {tp}.")
+    elif not outcome.offsets:
+        note(f"Nothing was given up: the leader of {tp} has no damage, or has repaired it.")
+
+
+@command.command("set-aside")
+@bootstrap_option
+@click.option("--broker-list", metavar="0,1,2", help="Only the brokers with these ids.")
+@click.option("--topic", "topics", multiple=True, help="Only replicas of this topic; may be repeated.")
+@click.option("--remove", is_flag=True, help="Delete the files. They may be the last copies of their records.")
+def set_aside(bootstrap_server: str, broker_list: str | None, topics: tuple[str, ...], remove: bool) -> None:
+    """List the .salvaged files, in which replicas keep records that they have not got back, or remove them.
+
+    Requires Describe on the cluster, and Alter with --remove.
+    """
+    found: list[tuple[int, SetAsideFile]] = []
+    with cluster(bootstrap_server) as client:
+        metadata = client.metadata(list(topics) or None)
+        if missing := [name for name in topics if name not in metadata.topics or metadata.topics[name].error]:
+            raise CommandError(no_topics(missing))
+        hosts = {n for topic in metadata.topics.values() for p in topic.partitions.values() for n in p.replicas}
+        unlisted = [] if broker_list else [f"broker {each}" for each in sorted(hosts - metadata.brokers.keys())]
+        try:
+            for broker in chosen_brokers(client, broker_list):
+                answer = _ask_of_files(client, broker)
+                unlisted += [f"{each.log_dir} of broker {broker}" for each in answer.results if each.error_code]
+                files = [each for each in answer.set_aside if not topics or each.topic in topics]
+                if remove and files:
+                    left = {each.path for each in _ask_of_files(client, broker, files).set_aside}
+                    files = [each for each in files if each.path not in left]
+                found += [(broker, each) for each in files]
+        finally:
+            if found:
+                table = [[each.topic, each.partition, broker, each.size, each.path] for broker, each in found]
+                rows(["TOPIC", "PARTITION", "BROKER", "BYTES", "FILE"], table)
+    if unlisted:
+        warn(f"the files of these cannot be reached: {', '.join(unlisted)}")
+    total = f"{counted(len(found), 'file')} of {decimal(sum(each.size for _, each in found))}"
+    note("Nothing is set aside." if not found else f"Removed {total}." if remove else f"Set aside: {total}.")
+
+
+def _ask_of_files(client: ClusterClient, broker: int, unwanted: Sequence[SetAsideFile] = ()) -> DescribeLogDirsResponse:
+    request = DescribeLogDirsRequest(topics=[], include_damage=True, remove_set_aside=list(unwanted))
+    response: DescribeLogDirsResponse = client.call_broker(broker, request, TIMEOUT_MS)
+    check_code(response.error_code, None, f"the log directories of broker {broker}")
+    return response

@@ -1,16 +1,22 @@
-"""Texts of the records in the internal topics, as Kafka's dump tool prints them."""
+"""Texts of the records in the internal topics, as Kafka's dump tool prints them.
+
+Records whose key starts with a record type are printed as JSON: those of share groups and of the consumer protocol in
+`__consumer_offsets`, and all of `__share_group_state`.
+"""
 
 from __future__ import annotations
 
 import base64
+import importlib
 import json
 from collections.abc import Iterable, Mapping
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
-from odradek.cli.log.typed_records import GROUP_RECORDS, SHARE_STATE_RECORDS, RecordType, as_json
 from odradek.log.records.record import Record
+from odradek.network.protocol import uuids
 from odradek.network.protocol.errors import ProtocolError
-from odradek.network.protocol.message import payload_version
+from odradek.network.protocol.fields import Field
+from odradek.network.protocol.message import StoredPayload, payload_version
 from odradek.network.protocol.messages.consumer_protocol_assignment import ConsumerProtocolAssignment
 from odradek.network.protocol.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
 from odradek.network.protocol.messages.group_metadata_key import GroupMetadataKey
@@ -53,7 +59,7 @@ def offsets_decoder(record: Record) -> tuple[str | None, str | None]:
             data = {"group": GroupMetadataKey.decode_versioned(record.key).group}
             value = _group_value
         else:
-            return _typed(record, GROUP_RECORDS)
+            return _typed(record, _GROUP_RECORDS)
         key = _json({"type": str(version), "data": data})
         if record.value is None:
             return key, DELETE
@@ -64,20 +70,20 @@ def offsets_decoder(record: Record) -> tuple[str | None, str | None]:
 
 def share_state_decoder(record: Record) -> tuple[str | None, str | None]:
     """Key and payload of a record of `__share_group_state`."""
-    return _typed(record, SHARE_STATE_RECORDS)
+    return _typed(record, _SHARE_STATE_RECORDS)
 
 
-def _typed(record: Record, types: Mapping[int, RecordType]) -> tuple[str | None, str | None]:
+def _typed(record: Record, types: Mapping[int, _RecordType]) -> tuple[str | None, str | None]:
     if record.key is None:
         return "<NULL>", None
     try:
         number = payload_version(record.key)
         if number not in types:
             return f"unknown::version={number}", None
-        key = _json({"type": str(number), "data": as_json(types[number].key, record.key)})
+        key = _json({"type": str(number), "data": _as_json(types[number].key, record.key)})
         if record.value is None:
             return key, DELETE
-        data = as_json(types[number].value, record.value)
+        data = _as_json(types[number].value, record.value)
         return key, _json({"version": str(payload_version(record.value)), "data": data})
     except ProtocolError as error:
         return f"<unreadable: {error}>", None
@@ -193,3 +199,67 @@ def transaction_log_decoder(record: Record) -> tuple[str | None, str | None]:
 
 def _json(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+
+
+class _RecordType(NamedTuple):
+    """The classes of a record's key and value."""
+
+    key: type[StoredPayload]
+    value: type[StoredPayload]
+
+
+def _record_types(*names: str) -> Mapping[int, _RecordType]:
+    """By type number. `a_b` stands for the messages `a_b_key.ABKey` and `a_b_value.ABValue`."""
+    found = [_RecordType(_payload(f"{name}_key"), _payload(f"{name}_value")) for name in names]
+    return {each.key.MAX_VERSION: each for each in found}
+
+
+def _payload(name: str) -> type[StoredPayload]:
+    module = importlib.import_module(f"odradek.network.protocol.messages.{name}")
+    found: type[StoredPayload] = getattr(module, name.title().replace("_", ""))
+    return found
+
+
+_GROUP_RECORDS = _record_types(
+    "consumer_group_metadata",
+    "consumer_group_partition_metadata",
+    "consumer_group_member_metadata",
+    "consumer_group_target_assignment_metadata",
+    "consumer_group_target_assignment_member",
+    "consumer_group_current_member_assignment",
+    "consumer_group_regular_expression",
+    "share_group_member_metadata",
+    "share_group_metadata",
+    "share_group_target_assignment_metadata",
+    "share_group_target_assignment_member",
+    "share_group_current_member_assignment",
+    "share_group_state_partition_metadata",
+)
+_SHARE_STATE_RECORDS = _record_types("share_snapshot", "share_update")
+
+
+def _as_json(kind: type[StoredPayload], data: bytes) -> dict[str, Any]:
+    """The fields of a key or value, without tagged ones that have their default. Raises ProtocolError."""
+    return _struct(kind.decode_versioned(data), payload_version(data))
+
+
+def _struct(struct: Any, version: int) -> dict[str, Any]:
+    found = {}
+    for field in struct.FIELDS:
+        value = getattr(struct, field.name)
+        if version in field.versions and (field.tag is None or value != getattr(type(struct)(), field.name)):
+            first, *rest = field.name.split("_")
+            found[first + "".join(map(str.title, rest))] = _value(field, value, version)
+    return found
+
+
+def _value(field: Field, value: Any, version: int) -> Any:
+    if value is None:
+        return None
+    if field.element is not None:
+        return [_value(field.element, each, version) for each in value]
+    if field.kind == "struct":
+        return _struct(value, version)
+    if field.kind == "uuid":
+        return uuids.to_text(value)
+    return base64.b64encode(value).decode() if field.kind == "bytes" else value

@@ -8,8 +8,7 @@ from __future__ import annotations
 import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
-from odradek.cli.records.bench_consume import ConsumeLoad
-from odradek.cli.records.bench_loads import ProduceLoad
+from odradek.cli.records.bench_loads import ConsumeLoad, ProduceLoad
 from odradek.cli.records.produce import CODECS
 from odradek.cli.terminal.config_texts import add_config
 from odradek.cli.terminal.option_types import Milliseconds, Seconds

@@ -11,12 +11,13 @@ from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from operator import attrgetter
+from typing import NamedTuple
 
-from odradek.cli.remote.intact_batches import intact_runs
 from odradek.cli.remote.sources import GAPS_ADVICE, Gap, OpenTransaction, SourcePartition
 from odradek.client.errors import CommandError
 from odradek.log.config import MAX_INT64
-from odradek.log.records.batch import Buffer, RecordBatch
+from odradek.log.errors import LogError
+from odradek.log.records.batch import MAGIC_OFFSET, Buffer, RecordBatch, peek
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.record import (
     ControlType,
@@ -25,17 +26,20 @@ from odradek.log.records.record import (
     iter_records,
     parse_end_txn_marker,
 )
+from odradek.log.records.stored_checks import verified
 from odradek.log.remote.batches import batches_in
 from odradek.log.remote.manifest import NO_ABORT, Segment
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.segment_index import SegmentIndex
 from odradek.log.remote.store.interface import Damaged, NotFound
 from odradek.log.remote.store.layout import part_file
+from odradek.log.segments.file_records import parse_batch
 from odradek.log.segments.txn_index import AbortedTxn
 
 _Piece = Buffer | range
 """Whole batches, or offsets whose records are lost."""
 _NOBODY = OpenTransaction(-1, MAX_INT64, 0)
+_OFFSET_BYTES, _LENGTH_END = 8, 12
 
 
 @dataclass
@@ -247,3 +251,67 @@ def _pieces(data: bytes, offsets: range) -> list[_Piece]:
         pieces += range(offsets.start, run.offsets.start), data[run.position : run.end_position]
         offsets = range(run.offsets.stop, offsets.stop)
     return [*pieces, offsets]
+
+
+class _Run(NamedTuple):
+    """Intact batches whose bytes and offsets follow each other without a hole."""
+
+    offsets: range
+    position: int
+    end_position: int
+    batches: int
+
+
+def intact_runs(data: bytes, offsets: range) -> Iterator[_Run]:
+    """In order, and within `offsets`.
+
+    No checksum covers a base offset, so a batch counts only if a neighbour or an end of `offsets` confirms it.
+    """
+    reached = offsets.start
+    for run in _runs(data, offsets):
+        is_first = (run.position, run.offsets.start) == (0, offsets.start)
+        is_last = (run.end_position, run.offsets.stop) == (len(data), offsets.stop)
+        is_confirmed = run.batches > 1 or is_first or is_last
+        # The first batch of a segment may begin before it.
+        is_next = run.offsets.start >= reached or (run.position == 0 and run.batches > 1)
+        if is_confirmed and is_next and reached < run.offsets.stop <= offsets.stop:
+            reached = run.offsets.stop
+            yield run
+
+
+def _runs(data: bytes, offsets: range) -> Iterator[_Run]:
+    run, position = None, 0
+    while position < len(data):
+        batch = _batch_at(data, position)
+        if run is not None and batch is not None and batch.offsets.start == run.offsets.stop:
+            run = _Run(range(run.offsets.start, batch.offsets.stop), run.position, batch.end_position, run.batches + 1)
+        else:
+            if run is not None:
+                yield run
+            run = batch
+        position = _after_damage(data, position, offsets) if batch is None else batch.end_position
+    if run is not None:
+        yield run
+
+
+def _batch_at(data: bytes, position: int) -> _Run | None:
+    try:
+        head = peek(data, position)
+        if head is None or (end := position + head[1]) > len(data):
+            return None
+        (batch,) = verified([parse_batch(memoryview(data)[position:end])], range(MAX_INT64))
+        return _Run(range(batch.base_offset, batch.last_offset + 1), position, end, 1)
+    except LogError:
+        return None
+
+
+def _after_damage(data: bytes, position: int, offsets: range) -> int:
+    """Where the next batch begins. The damaged one's length comes first, since a value may look like a batch."""
+    end = position + _LENGTH_END + int.from_bytes(data[position + _OFFSET_BYTES : position + _LENGTH_END])
+    if end == len(data) or _batch_at(data, end):
+        return end
+    while (magic_at := data.find(2, position + MAGIC_OFFSET + 1)) >= 0:
+        position = magic_at - MAGIC_OFFSET
+        if int.from_bytes(data[position : position + _OFFSET_BYTES]) in offsets and _batch_at(data, position):
+            return position
+    return len(data)

@@ -14,6 +14,7 @@ import re
 from collections.abc import Callable, Sequence
 from copy import deepcopy
 from functools import partial
+from pathlib import Path
 from typing import Any, Final
 
 from odradek.broker.requests.checks.groups import may
@@ -21,8 +22,9 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce.overtaking import note_refused_request
 from odradek.broker.requests.registry import HANDLERS, Call
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.client.errors import CommandError
+from odradek.dev.discovery.channel import ask_supervisor
 from odradek.dev.faults import chaos_gate
-from odradek.dev.faults.implied import implied_event
 from odradek.dev.faults.parts import OF_PARTITIONS, Selection
 from odradek.dev.faults.relay import Later, Relay, Serve, copy_of
 from odradek.dev.faults.rules import CHAOS, STREAMS, UNUSED, Rule, RuleFile
@@ -35,7 +37,6 @@ from odradek.network.server.requests.inline import GroupHandler, InlineRule, Pre
 from odradek.network.server.requests.request import Request
 
 logger = logging.getLogger("dev.faults")
-
 _OWN_CLIENTS: Final = re.compile(
     r"odradek-(dev|cluster|console|registry|registry-login|group-lag|share-group-lag)|AddPartitionsManager-\d+"
     r"|broker-\d+-(fetcher-\d+|dead-letters|share-persister|txn-marker-sender|to-controller-.*)"
@@ -55,6 +56,19 @@ _WITH_SESSIONS: Final = (ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE)
 _NO_SESSION: Final = -1
 _OPTIONAL_CREATION: Final = 4
 """The first version of Metadata that can ask for topics without creating them."""
+_TIMEOUT_S: Final = 10
+_REMOVAL: Final = ("remove_member", ("group_id", "member_id"))
+_FENCING: Final = ("fence", ("transactional_id",))
+_EVENTS: Final = {
+    "UNKNOWN_MEMBER_ID": _REMOVAL,
+    "ILLEGAL_GENERATION": _REMOVAL,
+    "FENCED_MEMBER_EPOCH": _REMOVAL,
+    "FENCED_INSTANCE_ID": _REMOVAL,
+    "REBALANCE_IN_PROGRESS": ("rebalance", ("group_id",)),
+    "PRODUCER_FENCED": _FENCING,
+    "INVALID_PRODUCER_EPOCH": _FENCING,
+}
+"""By error: the supervisor's event, and the fields of the request that are its arguments."""
 
 
 class Gate:
@@ -92,7 +106,7 @@ class Gate:
 
     def _after_event(self, rule: Rule, message: Any, work: Callable[[], None]) -> None:
         """Bring about what the rule's error implies."""
-        if (event := implied_event(self._rules.directory, rule.error, message)) is None:
+        if (event := _implied_event(self._rules.directory, rule.error, message)) is None:
             work()
             return
 
@@ -313,3 +327,23 @@ class _Hit(Relay):
                 response.topics = deepcopy(list(response.topics))  # other responses share them
             self._selection.fail_in(response, self._code, self._broker.metadata_cache.topic_id)
         self._after_event(partial(self.request.respond, response))
+
+
+def _implied_event(directory: Path, error: str | None, message: Any) -> Callable[[], None] | None:
+    """What must happen before the sender of `message` gets the error. It blocks, and needs free request handlers.
+
+    Without the event, the client would act on a falsehood. One that is told UNKNOWN_MEMBER_ID, for example, joins under
+    a new id, and the group would wait a whole session for the old one.
+    """
+    if error not in _EVENTS:
+        return None
+    event, fields = _EVENTS[error]
+    arguments = [getattr(message, name, None) or getattr(message, f"v3_and_below_{name}", None) for name in fields]
+
+    def cause() -> None:
+        try:
+            ask_supervisor(directory, event, timeout_s=_TIMEOUT_S, arguments=arguments)
+        except CommandError as failure:
+            logger.info("%s is sent without its event: %s", error, failure)
+
+    return cause if all(arguments) else None

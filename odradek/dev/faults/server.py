@@ -11,13 +11,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.coordinators.groups.classic.group import ClassicGroup
+from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
+from odradek.broker.coordinators.groups.group import Group
+from odradek.broker.coordinators.groups.share.group import ShareGroup
+from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.holds.changes import changes_so_far
 from odradek.broker.server.broker_server import BrokerServer
 from odradek.dev.cluster.cleanup import compact_logs, expire_segments
 from odradek.dev.faults.chaos import ChaosFile
 from odradek.dev.faults.chaos_gate import ChaosGate
 from odradek.dev.faults.gate import Gate
-from odradek.dev.faults.members import Memberships
 from odradek.dev.faults.moves import Moves
 from odradek.dev.faults.rules import RuleFile
 from odradek.dev.faults.streams import Streams
@@ -28,7 +32,7 @@ from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.request import Request
 from odradek.network.server.socket_server import SocketServer
 from odradek.platform.processes import open_channel
-from odradek.timer.clock import UnfrozenClock
+from odradek.timer.clock import Clock, UnfrozenClock
 from odradek.timer.worker import Worker
 
 if TYPE_CHECKING:
@@ -46,6 +50,9 @@ _OF_MEMBERS: Final = frozenset(
         ApiKey.SHARE_GROUP_HEARTBEAT,
     }
 )
+_MAX_MEMBERS = 10_000
+_Membership = tuple[str, str, int]
+"""A group, a member id, and when the member was first seen, in nanoseconds."""
 
 
 class DevServer(BrokerServer):
@@ -86,7 +93,7 @@ class DevServer(BrokerServer):
         streams = Streams(self._rules, self.context, moves, self._later)
         chaos = ChaosGate(ChaosFile(self._rules.directory), streams)
         gate = Gate(self._rules, chaos, self.context, moves.handle, self._later)
-        self._memberships = Memberships(self.context, UnfrozenClock())  # the clock that the tests' process reads
+        self._memberships = _Memberships(self.context, UnfrozenClock())  # the clock that the tests' process reads
         self._answers: dict[str, Callable[[Any], object]] = {
             "is_connected": self._is_connected,
             "memberships": self._memberships.since,
@@ -147,3 +154,42 @@ class DevServer(BrokerServer):
             answer = [number, None, str(error) or repr(error)]
         self._control.sendall(json.dumps(answer).encode() + b"\n")
         return 0
+
+
+class _Memberships:
+    """When the members of the broker's groups came and went, for the reports of failed tests.
+
+    Thread-safe. It looks at a group only when a new member id appears, and when it is asked.
+    """
+
+    def __init__(self, broker: BrokerContext, clock: Clock) -> None:
+        self._broker, self._clock = broker, clock
+        self._lock = threading.Lock()
+        self._times: dict[tuple[str, str], tuple[int, int]] = {}
+        """When each member of each group was first and last seen, in the order of the latter."""
+
+    def note(self, group: str, member_id: str) -> None:
+        """Before a member's request is handled. The first request of most members has no id yet."""
+        if member_id and (group, member_id) not in self._times:
+            self._see(group, [member_id, *_member_ids(self._broker.group_coordinator.owned.find(group))])
+
+    def since(self, start_ns: int) -> list[_Membership]:
+        """Those that have lasted until then, or begun later."""
+        for group in self._broker.group_coordinator.owned.all_groups():
+            self._see(group.group_id, _member_ids(group))
+        with self._lock:
+            return [(*key, first) for key, (first, last) in self._times.items() if last >= start_ns]
+
+    def _see(self, group: str, member_ids: list[str]) -> None:
+        with self._lock:
+            now = self._clock.monotonic_ns()
+            for each in member_ids:
+                first, _ = self._times.pop((group, each), (now, now))
+                self._times[group, each] = first, now
+            while len(self._times) > _MAX_MEMBERS:
+                del self._times[next(iter(self._times))]
+
+
+def _member_ids(group: Group | None) -> list[str]:
+    """Copying the keys is atomic, and the group's lock could hold up the event loop."""
+    return list(group.members) if isinstance(group, ClassicGroup | ConsumerGroup | ShareGroup) else []

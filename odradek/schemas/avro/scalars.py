@@ -6,24 +6,29 @@ import base64
 import decimal
 import json
 import math
+import re
 import struct
 import sys
+from datetime import UTC, date, datetime, time, timedelta
 from typing import Any
 
 from odradek.network.inputs.json_text import RoundedFloat
-from odradek.schemas.avro.avro_times import time_number, time_text
 from odradek.schemas.avro.tree import AvroType
 from odradek.schemas.decimals import decimal_text
 from odradek.timer.plurals import counted
 
 MAX_DECIMAL_DIGITS = 2000
 """Conversion between bytes and digits takes quadratic time."""
-
 _FLOAT = struct.Struct("<f")
 _NOT_FINITE = ("NaN", "Infinity", "-Infinity")
 _BOUNDS = {"int": 2**31, "long": 2**63}
 _PLAIN = {"null": type(None), "boolean": bool, "string": str}
 _SHOWN = 60
+_EPOCH = datetime(1970, 1, 1)
+_DIGITS = {"millis": 3, "micros": 6, "nanos": 9}
+_SECOND = timedelta(seconds=1)
+_DAY_SECONDS = 86_400
+_FRACTION = re.compile(r"(?<=\d\d:\d\d:\d\d)[.,](\d+)")
 
 
 def scalar_to_json(avro: AvroType, value: Any) -> Any:
@@ -33,7 +38,7 @@ def scalar_to_json(avro: AvroType, value: Any) -> Any:
         return value
     if kind in _BOUNDS:
         _check_range(kind, value)
-        return value if avro.logical is None else time_text(avro.logical, value)
+        return value if avro.logical is None else _time_text(avro.logical, value)
     if kind == "enum":
         if not 0 <= value < len(avro.attributes["symbols"]):
             raise ValueError(f"enum {avro.name} has no symbol with index {value}")
@@ -114,9 +119,42 @@ def _float(kind: str, value: int | float | str) -> float:
 
 def _time(logical: str, text: str) -> int:
     try:
-        return time_number(logical, text)
+        return _time_number(logical, text)
     except ValueError as error:
         raise ValueError(f"{shown(text)} is not a {logical}: {error}") from None
+
+
+def _time_text(logical: str, number: int) -> str | int:
+    """The text; the number itself if it is outside the years 1 to 9999 or, for a time, outside the day."""
+    try:
+        if logical == "date":
+            return (_EPOCH + timedelta(days=number)).date().isoformat()
+        family, _, unit = logical.rpartition("-")
+        seconds, fraction = divmod(number, 10 ** _DIGITS[unit])
+        text = f"{(_EPOCH + timedelta(seconds=seconds)).isoformat()}.{fraction:0{_DIGITS[unit]}}"
+    except OverflowError:
+        return number
+    if family == "time":
+        return text.partition("T")[2] if 0 <= seconds < _DAY_SECONDS else number
+    return f"{text}Z" if family == "timestamp" else text
+
+
+def _time_number(logical: str, text: str) -> int:
+    """The inverse of `_time_text`. A timestamp without a zone is in UTC. Raises ValueError instead of rounding."""
+    if logical == "date":
+        return (date.fromisoformat(text) - _EPOCH.date()).days
+    family, _, unit = logical.rpartition("-")
+    digits = _DIGITS[unit]
+    found = _FRACTION.search(text)
+    fraction = found[1].rstrip("0") if found else ""
+    whole = _FRACTION.sub("", text, count=1)
+    moment = datetime.combine(_EPOCH, time.fromisoformat(whole)) if family == "time" else datetime.fromisoformat(whole)
+    if len(fraction) > digits or moment.microsecond:
+        raise ValueError(f"write the time as HH:MM:SS with at most {digits} digits after the point")
+    if moment.tzinfo is not None and family != "timestamp":
+        raise ValueError("it must not have a time zone")
+    seconds = (moment - (_EPOCH if moment.tzinfo is None else _EPOCH.replace(tzinfo=UTC))) // _SECOND
+    return int(seconds * 10**digits + int(fraction.ljust(digits, "0")))
 
 
 def _base64(text: str) -> bytes:

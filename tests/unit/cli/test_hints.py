@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.cli.admin.offset_import import offsets_of_file
+from odradek.cli.admin.group_offsets_csv import offsets_of_file
 from odradek.cli.records import delete_records
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition

@@ -21,7 +21,7 @@ from odradek.schemas.registry import client
 from odradek.schemas.registry.client import FolderRegistry
 from odradek.schemas.values import ValueEncoder
 from odradek.spark_jobs.jobs import reassignment_plan
-from odradek.testing.env_file import read_env_file
+from odradek.testing.environment import read_env_file
 from tests.support.cluster import ROOT, python_environment
 from tests.support.commands import run
 

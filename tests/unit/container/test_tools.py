@@ -8,7 +8,7 @@ from odradek.cli.main import odradek
 from odradek.container.configuration.planning import write_files
 from odradek.container.kafka_tool_flags import TOOLS
 from odradek.container.layout import Layout
-from odradek.container.local_broker import FILE_NAME, announce, describe
+from odradek.container.service import LOCAL_BROKER_FILE, announce_broker, describe_broker
 from odradek.container.tools import tool_for
 from odradek.dev.children.child import free_ports
 from tests.support.compose import DOCKER, services
@@ -63,12 +63,12 @@ def test_every_flag_is_in_the_help_and_becomes_an_option_of_ours(capfd, name):
     ],
 )
 def test_commands_find_the_broker_of_their_container(container, monkeypatch, protocols, default, for_localhost):
-    assert f"{local_broker.VARIABLE}={Layout().runtime / FILE_NAME}" in (DOCKER / "Dockerfile").read_text()
+    assert f"{local_broker.VARIABLE}={Layout().runtime / LOCAL_BROKER_FILE}" in (DOCKER / "Dockerfile").read_text()
     variables = services("docker-compose.yml")["broker-1"]["environment"]
     plan = container.plan(**variables)
     write_files(plan)
-    announce(plan.layout, KafkaConfig(plan.settings | {"listener.security.protocol.map": protocols}))
-    monkeypatch.setenv(local_broker.VARIABLE, str(plan.layout.runtime / FILE_NAME))
+    announce_broker(plan.layout, KafkaConfig(plan.settings | {"listener.security.protocol.map": protocols}))
+    monkeypatch.setenv(local_broker.VARIABLE, str(plan.layout.runtime / LOCAL_BROKER_FILE))
     monkeypatch.setattr("odradek.dev.discovery.running.running_clusters", list)
     assert profiles.find(None, {profiles.FILE: str(container.path("none"))}).servers == default
     assert profiles.find(None, {profiles.SERVERS: "other:1"}).servers == "other:1"
@@ -83,4 +83,4 @@ def test_only_the_inter_broker_listener_replaces_localhost(container):
         KAFKA_LISTENER_SECURITY_PROTOCOL_MAP="INTERNAL:SSL,PUBLIC:PLAINTEXT,LOCAL:PLAINTEXT",
         KAFKA_INTER_BROKER_LISTENER_NAME="INTERNAL",
     )
-    assert describe(KafkaConfig(plan.settings), "kafka").for_the_host == []
+    assert describe_broker(KafkaConfig(plan.settings), "kafka").for_the_host == []

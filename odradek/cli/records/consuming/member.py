@@ -1,12 +1,15 @@
-"""A member of a classic consumer group. It gives up all its partitions at each rebalance."""
+"""A member of a classic consumer group. It gives up all its partitions at each rebalance.
+
+As the group's leader it assigns them by one of the strategies that Kafka's clients have in common.
+"""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Iterable, Mapping
+import itertools
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 
-from odradek.cli.records.consuming.assignors import ASSIGNORS
 from odradek.cli.records.consuming.group_offsets import commit_errors, stable_offsets
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -40,8 +43,31 @@ _WRONG_TYPE = (ErrorCode.INCONSISTENT_GROUP_PROTOCOL, ErrorCode.GROUP_ID_NOT_FOU
 _ADVICE = {
     ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "its members use neither the range nor the roundrobin assignor",
 }
-
 Payload = TypeVar("Payload", ConsumerProtocolSubscription, assignment.ConsumerProtocolAssignment)
+_Topics = Mapping[str, frozenset[str]]
+"""The topics of each member. Each topic has a member, and the members come in the order of the assignment."""
+_Assignor = Callable[[_Topics, Mapping[str, int]], Iterator[tuple[str, TopicPartition]]]
+"""From the members' topics and the topics' partition counts to a member for each partition."""
+
+
+def by_range(members: _Topics, counts: Mapping[str, int]) -> Iterator[tuple[str, TopicPartition]]:
+    """Consecutive partitions of each topic. The first members get one more where they do not divide evenly."""
+    for topic, count in sorted(counts.items()):
+        readers = [member for member, topics in members.items() if topic in topics]
+        share, extra = divmod(count, len(readers))
+        owners = (member for index, member in enumerate(readers) for _ in range(share + (index < extra)))
+        yield from ((member, TopicPartition(topic, number)) for number, member in enumerate(owners))
+
+
+def by_round_robin(members: _Topics, counts: Mapping[str, int]) -> Iterator[tuple[str, TopicPartition]]:
+    """Each partition goes to the next member that reads its topic."""
+    turns = itertools.cycle(members)
+    for topic, count in sorted(counts.items()):
+        for number in range(count):
+            yield next(member for member in turns if topic in members[member]), TopicPartition(topic, number)
+
+
+_ASSIGNORS: dict[str, _Assignor] = {"range": by_range, "roundrobin": by_round_robin}
 
 
 class GroupMember:
@@ -131,7 +157,7 @@ class GroupMember:
             rebalance_timeout_ms=REBALANCE_TIMEOUT_MS,
             member_id=self._membership.member_id,
             protocol_type="consumer",
-            protocols=[JoinGroupRequestProtocol(name=name, metadata=subscription) for name in ASSIGNORS],
+            protocols=[JoinGroupRequestProtocol(name=name, metadata=subscription) for name in _ASSIGNORS],
         )
 
     def _sync_request(self, joined: Any) -> SyncGroupRequest:
@@ -153,7 +179,7 @@ class GroupMember:
         counts = self._partition_counts(topics)
         self._assigned_from = topics, counts
         shares: dict[str, dict[str, list[int]]] = {member: {} for member in members}
-        for member, (topic, number) in ASSIGNORS[joined.protocol_name](members, counts):
+        for member, (topic, number) in _ASSIGNORS[joined.protocol_name](members, counts):
             shares[member].setdefault(topic, []).append(number)
         return [SyncGroupRequestAssignment(member_id=member, assignment=_encoded(shares[member])) for member in members]
 

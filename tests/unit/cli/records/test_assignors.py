@@ -1,6 +1,6 @@
 """The assignors of ``odradek consume``, on the examples in the documentation of Kafka's Java consumer."""
 
-from odradek.cli.records.consuming.assignors import by_range, by_round_robin
+from odradek.cli.records.consuming.member import by_range, by_round_robin
 
 
 def shares(assignor, members, counts):

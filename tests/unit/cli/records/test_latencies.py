@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.cli.records.latencies import Latencies
+from odradek.cli.records.bench_loads import Latencies
 from odradek.cli.terminal.config_texts import add_config, key_value
 from odradek.client.errors import CommandError
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from odradek.cli.remote.copying import Copier
-from odradek.cli.remote.intact_batches import intact_runs
+from odradek.cli.remote.salvage import intact_runs
 from odradek.cli.remote.sources import Gap, find_topic, read_source
 from odradek.cli.remote.target import Target
 from odradek.client.errors import CommandError

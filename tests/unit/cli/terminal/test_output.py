@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.cli.terminal import output
-from odradek.cli.terminal.yaml_text import to_yaml
+from odradek.cli.terminal.output import to_yaml
 from odradek.client.errors import CommandError
 
 PLAIN = st.recursive(

@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.dev.faults.chaos import Run
-from odradek.dev.faults.deliveries import first_half
 from odradek.dev.faults.kinds import FAMILIES, NAMES, WRITES
+from odradek.dev.faults.streams import first_half
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import BatchBuilder, iter_records
 from tests.support.paths import ROOT
