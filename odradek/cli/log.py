@@ -15,7 +15,7 @@ from rich.filesize import decimal
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.connection.lost_responses import is_outcome_unknown
 from odradek.cli.connection.presence import no_topics
-from odradek.cli.log.decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
+from odradek.cli.log_decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
 from odradek.cli.replicas.log_dirs import TIMEOUT_MS, chosen_brokers, held_back_on
 from odradek.cli.replicas.reassignment_files import names
 from odradek.cli.replicas.reassignments import current_replicas

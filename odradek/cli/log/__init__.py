@@ -1,1 +1,0 @@
-"""``odradek log``: dumps and checks log files, and deals with damage."""
