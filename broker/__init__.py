@@ -1,1 +1,1 @@
-"""Layer 3: the daemon: configuration, request handlers, replication, coordinators."""
+"""The broker: its configuration, request handlers, replication and coordinators. `server/` starts and stops it."""

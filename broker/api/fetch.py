@@ -6,7 +6,7 @@ version 13 on. Followers read to the log end and may only ask the leader; consum
 read_committed, to the last stable offset, and from version 11 on may ask any replica. Below the local log start
 offset of a tiered topic, consumers are served from the remote store, and wait up to `remote.fetch.max.wait.ms` for it.
 
-The steps are in `broker.requests._fetch`. The event loop runs them for many requests, and `handle` for one.
+The steps are in `broker/requests/fetch/`. The event loop runs them for many requests, and `handle` for one.
 
 Versions: 1 throttle time; 2 record format 1; 3 max_bytes of the whole answer, in the order of the request (KIP-74);
 4 record format 2, isolation level, last stable offset and aborted transactions; 5 log start offsets;

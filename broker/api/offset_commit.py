@@ -1,7 +1,7 @@
 """OffsetCommit (key 8, versions 0-10): store a group's offsets.
 
 Answered when `__consumer_offsets` has them with the required acknowledgements. Version 0 keeps them in ZooKeeper.
-The steps are in `broker.requests._offset_commit`; a request that reaches this handler is a group of one.
+The steps are in `broker/requests/offset_commit/`; a request that reaches this handler is a group of one.
 
 Versions: 1 Kafka keeps the offsets, the member, its generation, and a timestamp a partition; 2 a retention time;
 3 throttle time; 4 a throttled client waits by itself (KIP-219); 5 no retention time any more (KIP-211); 6 leader epochs

@@ -6,7 +6,7 @@ A batch that would overtake its idempotent producer's refused first batch closes
 From version 3 a partition carries exactly one batch of format 2; older versions may carry older formats.
 From version 10 NOT_LEADER_OR_FOLLOWER comes with the leader that this broker knows of.
 
-The steps are in `broker.requests._produce`. The event loop runs them for a whole turn (`broker.turns.produce`); this
+The steps are in `broker/requests/produce/`. The event loop runs them for a whole turn (`turn.py`); this
 handler runs them in the pool for a request that costs too much there.
 
 Versions: 1 throttle time; 2 record format 1 and log append time; 3 record format 2, transactional id (KIP-98);

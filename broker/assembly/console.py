@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.console.access import Doorkeeper
+from odradek.broker.console.api import acls, brokers, consumers, groups, quotas, topics, transactions
 from odradek.broker.console.api.changes import CHANGES
 from odradek.broker.console.api.once import Once
 from odradek.broker.console.api.originals import Originals
@@ -31,6 +32,25 @@ if TYPE_CHECKING:
     from odradek.controller.zk.znodes.payloads import EndPoint
     from odradek.network.server.socket_server import SocketServer
     from odradek.timer.purgatory import DelayedOperation, Purgatory
+
+READERS: dict[str, Reader] = {
+    "overview": brokers.overview,
+    "broker": brokers.broker,
+    "topics": topics.topics,
+    "topic": topics.topic,
+    "consumers": consumers.consumers,
+    "partitions": topics.partitions,
+    "sizes": topics.sizes,
+    "record-counts": topics.record_counts,
+    "groups": groups.groups,
+    "group": groups.group,
+    "lags": groups.lags,
+    "transactions": transactions.transactions,
+    "transaction": transactions.transaction,
+    "acls": acls.acls,
+    "quotas": quotas.quotas,
+}
+"""What is asked with GET."""
 
 
 class Parts(Protocol):
@@ -96,6 +116,7 @@ def make_console(parts: Parts) -> Console:
         context.clock,
         context.chance,
         facts,
+        READERS,
         posts,
     )
     context.revocations.listeners.append(console.revoke)

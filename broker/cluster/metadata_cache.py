@@ -1,6 +1,6 @@
 """What this broker knows of the cluster: live brokers, topics, partition states.
 
-It starts with provisional partitions from ZooKeeper (`_stored_topics.py`); then UpdateMetadata changes it. Every change
+It starts with provisional partitions from ZooKeeper (`stored_topics.py`); then UpdateMetadata changes it. Every change
 makes a new immutable `MetadataSnapshot` that replaces the old one at once; whoever reads takes one snapshot and uses it
 for a whole request.
 """

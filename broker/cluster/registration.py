@@ -3,7 +3,7 @@
 A process that was killed leaves its registration in ZooKeeper until its session times out. For that long Kafka's
 broker fails to start, and whoever restarts it has to try again and again; this one waits. That the id belongs to
 another broker that is alive shows only by the registration staying longer than any session that is silent.
-With proof of the death, `_succession.py` has ended that session before.
+With proof of the death, `broker/server/succession.py` has ended that session before.
 """
 
 from __future__ import annotations

@@ -14,7 +14,6 @@ from importlib.resources.abc import Traversable
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Doorkeeper, Problem, check_post, is_https
-from odradek.broker.console.api import acls, brokers, consumers, groups, quotas, topics, transactions
 from odradek.broker.console.question import Question
 from odradek.broker.console.sessions import Failures, Session, Sessions, cookie_name, cookie_of, set_cookie
 from odradek.broker.console.words import problem_of
@@ -48,25 +47,6 @@ _API = "/console/api/"
 Reader = Callable[["ClusterClient", Question], Any]
 """Runs aside from the event loop, may block, and returns what becomes JSON."""
 Facts = Callable[[], dict[str, Any]]
-
-READERS: dict[str, Reader] = {
-    "overview": brokers.overview,
-    "broker": brokers.broker,
-    "topics": topics.topics,
-    "topic": topics.topic,
-    "consumers": consumers.consumers,
-    "partitions": topics.partitions,
-    "sizes": topics.sizes,
-    "record-counts": topics.record_counts,
-    "groups": groups.groups,
-    "group": groups.group,
-    "lags": groups.lags,
-    "transactions": transactions.transactions,
-    "transaction": transactions.transaction,
-    "acls": acls.acls,
-    "quotas": quotas.quotas,
-}
-"""What is asked with GET."""
 
 
 class StaticFiles:
@@ -108,15 +88,19 @@ class Console:
         clock: Clock,
         chance: Chance,
         facts: Facts,
+        gets: Mapping[str, Reader],
         posts: Mapping[str, Reader],
     ) -> None:
-        """`facts` tells of this broker what everybody may know; `posts` are questions that come with a body, and
-        changes."""
+        """`facts` tells of this broker what everybody may know.
+
+        `gets` are the questions in an address; `posts` are those that come with a body, and changes.
+        """
         self._doorkeeper = doorkeeper
         self._clients = clients
         self._calls = calls
         self._clock = clock
         self._facts = facts
+        self._gets = gets
         self._posts = posts
         self._static: StaticFiles | None = None
         self._sessions = Sessions(clock, chance, lambda client: calls.submit(client.close))
@@ -207,7 +191,7 @@ class Console:
         special = self._specials.get(name)
         if special is not None:
             return await special(request)
-        if (reader := READERS.get(name)) is not None:
+        if (reader := self._gets.get(name)) is not None:
             session, question = self.session_of(request), Question(request.query)
         elif (reader := self._posts.get(name)) is not None:
             if request.method != "POST":

@@ -51,7 +51,7 @@ class DiskFullError(ApiError):
 
 
 class Guard(Protocol):
-    """Decides what fits while a replica's disk is nearly full: see `_health/full_disks.py`."""
+    """Decides what fits while a replica's disk is nearly full: see `health/full_disks.py`."""
 
     def refusals(self, partition: Partition, run: Run) -> dict[Any, DiskFullError]:
         """By sender, for the batches that a full disk keeps out. The others are about to be appended."""

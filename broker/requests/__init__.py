@@ -1,1 +1,1 @@
-"""From a request off the wire to its handler: the table of APIs, what a handler is given, and what is asked before."""
+"""The way of a request to its handler, what handlers are given, and the steps of Produce, Fetch and OffsetCommit."""

@@ -1,7 +1,7 @@
 """One broker: the order in which it starts and stops. `assembly` builds the components.
 
 `_startup` is the order of the start. A stop is a controlled shutdown, then the same backwards; the ZooKeeper session
-ends after the logs have closed, or sooner if that takes long (`_departure.py`).
+ends after the logs have closed, or sooner if that takes long (`departure.py`).
 """
 
 from __future__ import annotations

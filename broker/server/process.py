@@ -1,7 +1,7 @@
 """The process of a broker: its configuration and log are read, it runs until it is told to stop.
 
 `run_server` gives the exit status: 0 stopped as asked, 1 could not start, 2 the configuration is wrong, wherever that
-shows. `_exit_codes.py` chooses between the last two.
+shows. `exit_codes.py` chooses between the last two.
 """
 
 from __future__ import annotations

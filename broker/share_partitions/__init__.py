@@ -1,1 +1,1 @@
-"""Share partitions (KIP-932): which records of a partition a share group has acquired, and where that is stored."""
+"""Share partitions (KIP-932) on their leader: which records the members of a share group have acquired."""

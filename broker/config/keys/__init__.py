@@ -1,1 +1,1 @@
-"""Every configuration key, with its type, default and rule."""
+"""The tables of configuration keys, each with its type, default and rule."""

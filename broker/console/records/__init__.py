@@ -1,1 +1,1 @@
-"""The record browser: what is read, which records are kept, and how bytes become text."""
+"""Reads records for the browser: what is fetched, which records are kept, and how bytes become text."""

@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from odradek.broker.coordinators.coordinator_log import CoordinatorLog
+from odradek.broker.coordinators.groups import loader
 from odradek.broker.coordinators.groups.admin import GroupAdmin
 from odradek.broker.coordinators.groups.assignment.metadata import NoTopics, TopicsView
 from odradek.broker.coordinators.groups.classic.coordinator import ClassicGroupCoordinator
@@ -112,7 +113,9 @@ class GroupCoordinator:
         consumer_config = consumer_config or ConsumerGroupConfig()
         meters = GroupMeters(self._metrics)
         writer = GroupWriter(log, partitions, clock, config, consumer_config.has_kafka4)
-        self.owned = GroupMetadataManager(log, partitions, clock, config, writer, meters)
+        self.owned = GroupMetadataManager(
+            log, partitions, clock, config, writer, meters, lambda batches: loader.load(batches, clock)
+        )
         self._commits = OffsetCommits(self.owned, writer, config, meters)
         self._topic_ids = TopicIds(topics, topic_registry)
         self.removal = OffsetRemoval(

@@ -73,7 +73,7 @@ class GroupOffsets:
     producer, first without a batch offset, until the marker. A plain commit that reached the log but was not
     acknowledged in time is unconfirmed: it is not served yet, but a load would find it.
 
-    The commits of a series (`records/_commit_series.py`) are noted whole. Only a reader makes their entries, so even
+    The commits of a series (`records/commit_series.py`) are noted whole. Only a reader makes their entries, so even
     reading `committed` and `pending` needs the lock.
     """
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import logging
 from array import array
 from collections.abc import Callable, Collection, Iterable, Iterator
-from dataclasses import dataclass, field
 from functools import lru_cache
 from itertools import count, islice
 from typing import NamedTuple, cast
@@ -17,10 +16,12 @@ from typing import NamedTuple, cast
 from odradek.broker.coordinators.coordinator_log import Batch
 from odradek.broker.coordinators.groups.assignment.update import E, GroupChange
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
+from odradek.broker.coordinators.groups.classic.stored import decode_group_value
 from odradek.broker.coordinators.groups.consumer import changes as consumer_changes
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.group import Group, GroupBase
 from odradek.broker.coordinators.groups.group_offsets import CommittedOffset, GroupOffsets
+from odradek.broker.coordinators.groups.metadata_manager import LoadedGroups
 from odradek.broker.coordinators.groups.records import keys, values
 from odradek.broker.coordinators.groups.share import changes as share_changes
 from odradek.broker.coordinators.groups.share.group import ShareGroup
@@ -69,7 +70,7 @@ class StoredType(NamedTuple):
 
 def _load_classic(records: Iterable[LiveRecord], clock: Clock) -> Loaded:
     for offset, key, value in records:
-        yield offset, values.decode_group_value(keys.decode_classic_group(key), value, clock)
+        yield offset, decode_group_value(keys.decode_classic_group(key), value, clock)
 
 
 def _load_consumer(records: Iterable[LiveRecord], clock: Clock) -> Loaded:
@@ -106,14 +107,6 @@ _STORED_TYPES = (
     StoredType((keys.CLASSIC_GROUP,), _load_classic),
     StoredType(share_changes.KEY_VERSIONS, _load_share),
 )
-
-
-@dataclass(slots=True)
-class LoadedGroups:
-    """What a partition holds: all its groups, and how many records were read."""
-
-    groups: dict[str, Group] = field(default_factory=dict)
-    records: int = 0
 
 
 class _Run:

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
 
-from odradek.broker.coordinators.coordinator_log import CoordinatorLog
-from odradek.broker.coordinators.groups import loader
-from odradek.broker.coordinators.groups.classic.group import ClassicGroup
+from odradek.broker.coordinators.coordinator_log import Batch, CoordinatorLog
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.group import G, Group, GroupBase
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
@@ -39,6 +38,14 @@ class GroupMeters:
         self.partition_load_time = metrics.histogram(_GROUP, _TYPE, "partition-load-time")
 
 
+@dataclass(slots=True)
+class LoadedGroups:
+    """What a partition holds: all its groups, and how many records were read."""
+
+    groups: dict[str, Group] = field(default_factory=dict)
+    records: int = 0
+
+
 class GroupMetadataManager:
     """Thread-safe: the ownership's lock guards the maps (see `broker/server/lock_order.py`).
 
@@ -53,6 +60,7 @@ class GroupMetadataManager:
         config: GroupConfig,
         writer: GroupWriter,
         meters: GroupMeters,
+        load: Callable[[Iterable[Batch]], LoadedGroups],
     ) -> None:
         self.partitions = partitions
         self.is_active = False
@@ -61,6 +69,7 @@ class GroupMetadataManager:
         self._config = config
         self._writer = writer
         self._meters = meters
+        self._load = load
         self.ownership: Ownership[Groups] = Ownership(reloads=False)
 
     def set_partitions(self, count: int) -> None:
@@ -141,7 +150,7 @@ class GroupMetadataManager:
 
     # --- making, replacing, forgetting ---
 
-    def ensure(self, group_id: str, kind: type[Group] = ClassicGroup) -> Group | None:
+    def ensure(self, group_id: str, kind: type[Group]) -> Group | None:
         """The group, of whichever protocol, made if none is there; None if its partition is not owned (any more)."""
         with self.ownership.lock:
             owned = self.ownership.get(self.partition_of(group_id))
@@ -213,7 +222,7 @@ class GroupMetadataManager:
             return ()
         started = self._clock.monotonic_ms()
         try:
-            loaded = loader.load(self._log.read(partition, self._config.load_buffer_bytes), self._clock)
+            loaded = self._load(self._log.read(partition, self._config.load_buffer_bytes))
         except Exception:
             logger.exception("%s-%d could not be loaded, so its groups have no coordinator", OFFSETS_TOPIC, partition)
             self.ownership.abandon_load(partition, epoch)

@@ -1,4 +1,4 @@
-"""What a member's requests and connections tell about its life. `_departures` has the rule that uses it."""
+"""What a member's requests and connections tell about its life. `departures.py` has the rule that uses it."""
 
 from __future__ import annotations
 

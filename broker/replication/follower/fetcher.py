@@ -4,7 +4,7 @@
 What a part of an answer leads to stands in `_apply_one`; it is used only if the partition is still held, ready, and at
 the offset that was asked for.
 
-`_alignment.py` truncates, and `_followed.py` has the rules of the lock. For the order of locks, see
+`truncation/alignment.py` truncates, and `followed.py` has the rules of the lock. For the order of locks, see
 `broker/server/lock_order.py`.
 """
 

@@ -1,4 +1,4 @@
-"""A fetcher's part while a disk is nearly full. It tells the leader, which decides: see `_health/full_disks.py`.
+"""A fetcher's part while a disk is nearly full. It tells the leader, which decides: see `health/full_disks.py`.
 
 The notice precedes the next fetch on the same connection, so the leader takes nothing more that it could commit only
 with this replica. A replica that does not copy still fetches once after each notice, and drops the records. It thereby

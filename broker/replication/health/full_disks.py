@@ -7,11 +7,11 @@ The *others* are the live members of the ISR that have room.
 | yes | hands over to one of them | pauses and leaves the ISR | are refused until the handover |
 | no | stays | keeps copying what fits | are refused |
 
-A full follower says so before it fetches (`follower/_room.py`). So a follower that has fetched without a word has room,
+A full follower says so before it fetches (`follower/room.py`). So a follower that has fetched without a word has room,
 or is of another release. A replica of a coordinator's topic is full only when its directory is exhausted, and even then
 takes the essential records.
 
-`backlog.py` sees to it that what a follower must copy fits. A write beyond its limit meets a *shortage*, which passes.
+`Backlog` sees to it that what a follower must copy fits. A write beyond its limit meets a *shortage*, which passes.
 Such a write waits, before any part of its request is appended: see `broker/requests/produce/holding.py`.
 """
 

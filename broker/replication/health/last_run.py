@@ -124,7 +124,8 @@ def void_older_states(
 
     The states that are older than the broker's logs are voided, and their replicas are compared. A state whose leader
     is registered stays, because that leader may be serving: the log may as well be a copy from elsewhere. The replica
-    then compares itself with the leader (`follower/_histories.py`), or reports to the controller once there is none.
+    then compares itself with the leader (`follower/truncation/histories.py`), or reports to the controller once there
+    is none.
 
     If ZooKeeper `has_gone_back` for certain, that also holds for partitions of which this broker has missed the rest.
     Unless this process `is_registered`, a registration with its id counts like any other.

@@ -1,7 +1,7 @@
 """The changes of an ISR, as the table that is executed (KIP-497).
 
 `TABLE` says for each phase what an event leads to: an effect and the next phase. `Partition.take` is the only thing
-that sets the state, with `transition`; what an effect does beyond the state is in `_leader/isr_changes.py`. An event
+that sets the state, with `transition`; what an effect does beyond the state is in `leader/isr_changes.py`. An event
 that a phase does not list is refused, and changes nothing.
 
 Nothing in flight is ever guessed at: as long as it is not known what has become of a proposal, its phase stays until

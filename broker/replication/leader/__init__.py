@@ -1,1 +1,1 @@
-"""What a leader does for readers and followers: reads, and changes of the ISR."""
+"""What a leader does: it serves reads, changes the ISR, deletes records, and notices that it may be isolated."""

@@ -2,11 +2,11 @@
 
 | Module | Content |
 |---|---|
-| `repairs.py` | When a partition is attended to: the threads, their retries, and the resignation |
-| `front.py` | Whether the log starts after first segments whose files are gone |
-| `gaps.py` | Whether offsets that are missing without proof of damage were lost |
+| `repairs.py` | When a partition is attended to, and whether its gaps or missing first segments are a loss |
 | `attempt.py` | One attempt: which segments are replaced, and by what |
 | `copies.py` | The other replicas and the remote store, and which of their batches may be taken |
+| `peers.py` | The questions to the other replicas |
+| `compaction.py` | Which tombstones and markers stay until the other replicas have compacted |
 
 `log/management/splice.py` changes the files.
 """

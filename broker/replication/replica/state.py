@@ -46,7 +46,7 @@ class StoreWait(IntEnum):
 
 
 class Drain(Enum):
-    """The replica's part in a planned change of leader: see `_leader/drains.py`."""
+    """The replica's part in a planned change of leader: see `leader/drains.py`."""
 
     NONE = auto()
     DRAINING = auto()
@@ -58,7 +58,7 @@ class Drain(Enum):
 
 
 class OnlyCopy(Enum):
-    """Of a replica that no other can stand in for: see `_health/only_copies.py`."""
+    """Of a replica that no other can stand in for: see `health/only_copies.py`."""
 
     UNAFFECTED = auto()
     MISSING = auto()

@@ -1,1 +1,1 @@
-"""What waits for replicas: one delayed operation a file, and the queue of deferred checks."""
+"""Fetches, writes and other requests that wait for records or replicas, and the queue of deferred checks."""

@@ -12,7 +12,7 @@ could then have a later write accepted on the same connection, or ask this broke
 
 Three responses would make a client go back to an earlier offset, if the broker has been replaced. They need a recent
 sign even before it is isolated: OffsetFetch and FindCoordinator for a coordinator on this broker
-(`holds_for_coordinators`), and OFFSET_OUT_OF_RANGE beyond the end of a log (`_fetch/responses.py`).
+(`holds_for_coordinators`), and OFFSET_OUT_OF_RANGE beyond the end of a log (`fetch/responses.py`).
 
 All others are served, so that the last broker of a cluster can still be read.
 """

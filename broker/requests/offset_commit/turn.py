@@ -1,4 +1,4 @@
-"""A turn's OffsetCommit requests, on the event loop. The steps are in `broker.requests._offset_commit`.
+"""A turn's OffsetCommit requests, on the event loop. The steps are in the modules beside this one.
 
 A request is left to the handler pool only for its cost: it is large, or it waits for ZooKeeper (version 0) or for
 its group's lock.

@@ -2,5 +2,5 @@
 
 `wire` parses a request, `routes` finds its partitions, `admission` applies the rules that come before the log,
 `holding` decides whether it waits, `appending` writes the batches and waits for the replicas, and `responses`
-responds.
+responds. `turn` chooses the requests that the event loop handles.
 """

@@ -1,6 +1,6 @@
 """A turn's Produce requests, whatever their shape: each partition's batches share a write.
 
-The steps and their rules are those of `broker.requests._produce`. This module only decides by cost which requests
+The steps and their rules are in the modules beside this one. This module only decides by cost which requests
 the event loop leaves to the handler pool.
 """
 

@@ -1,4 +1,4 @@
-"""Kafka's `AclAuthorizer`: super users, then the ACLs in ZooKeeper, by the rules in `acl_index.py`.
+"""Kafka's `AclAuthorizer`: super users, then the ACLs in ZooKeeper, by the rules in `index.py`.
 
 Every decision goes to `kafka.authorizer.logger`. Denials of what was asked for are logged at INFO, permissions at
 DEBUG; what is only asked to filter an answer, or to fill an authorized-operations field, is logged at a level below

@@ -298,7 +298,7 @@ def generations_do_not_grow(patch: Patch) -> None:
 
 @mutation(Invariant.GROUP_EPOCH)
 def generations_are_not_stored(patch: Patch) -> None:
-    patch.setattr(GroupWriter, "store_group", lambda self, group, assignment, on_done: on_done(ErrorCode.NONE))
+    patch.setattr(GroupWriter, "store_group", lambda self, group_id, value, on_done: on_done(ErrorCode.NONE))
 
 
 for _module, _plan in ((of_consumers, THREE_BROKERS), (of_shares, SHARE_GROUPS), (of_churn, CHURN), (of_ahead, AHEAD)):

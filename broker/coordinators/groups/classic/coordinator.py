@@ -24,6 +24,7 @@ from odradek.broker.coordinators.groups.classic.requests import (
     SyncResult,
 )
 from odradek.broker.coordinators.groups.classic.states import Event, GroupState
+from odradek.broker.coordinators.groups.classic.stored import group_value
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
@@ -120,7 +121,8 @@ class ClassicGroupCoordinator:
             self.sync_group(request, callback)
 
         self._rebalancer.restart_session(group, group.members[request.member_id])
-        self._writer.store_group(group, group.current_assignment(), stored)
+        value = group_value(group, group.current_assignment(), self._config.versions.group)
+        self._writer.store_group(group.group_id, value, stored)
 
     def _store_assignment(self, group: ClassicGroup, request: SyncRequest) -> None:
         generation_id = group.generation_id
@@ -138,7 +140,8 @@ class ClassicGroupCoordinator:
                     reason = f"the assignment was not stored: {error.name}"
                     self._rebalancer.fire(group, Event.ASSIGNMENT_LOST, Occasion(reason, error))
 
-        self._writer.store_group(group, complete, stored)
+        value = group_value(group, complete, self._config.versions.group)
+        self._writer.store_group(group.group_id, value, stored)
 
     def heartbeat(self, request: HeartbeatRequest) -> ErrorCode:
         """The member is alive; tells whether it must join again."""

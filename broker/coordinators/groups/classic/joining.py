@@ -14,6 +14,7 @@ from odradek.broker.coordinators.groups.classic.member import Member
 from odradek.broker.coordinators.groups.classic.rebalance import Rebalancer
 from odradek.broker.coordinators.groups.classic.requests import JoinCallback, JoinRequest, JoinResult
 from odradek.broker.coordinators.groups.classic.states import Event, GroupState
+from odradek.broker.coordinators.groups.classic.stored import group_value
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
@@ -180,7 +181,8 @@ class Joining:
                     else:
                         self._answer_replacement(group, member, old_leader, request.skips_assignment)
 
-            self._writer.store_group(group, group.current_assignment(), stored)
+            value = group_value(group, group.current_assignment(), self._config.versions.group)
+            self._writer.store_group(group.group_id, value, stored)
 
     def _answer_replacement(self, group: ClassicGroup, member: Member, old_leader: str, skips_assignment: bool) -> None:
         result = self._rebalancer.join_result(group, member)

@@ -21,6 +21,7 @@ from odradek.broker.coordinators.groups.classic.operations import (
 )
 from odradek.broker.coordinators.groups.classic.requests import JoinResult, SyncResult
 from odradek.broker.coordinators.groups.classic.states import Effect, Event, GroupState
+from odradek.broker.coordinators.groups.classic.stored import group_value
 from odradek.broker.coordinators.groups.config import NEW_MEMBER_JOIN_TIMEOUT_MS, GroupConfig
 from odradek.broker.coordinators.groups.metadata_manager import GroupMeters
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
@@ -129,7 +130,8 @@ class Rebalancer:
     def _become_empty(self, group: ClassicGroup, _: Occasion) -> None:
         group.next_generation()
         logger.info("group %s is empty at generation %d", group.group_id, group.generation_id)
-        self._writer.store_group(group, {}, lambda _: None)
+        value = group_value(group, {}, self._config.versions.group)
+        self._writer.store_group(group.group_id, value, lambda _: None)
 
     def _watch_joins(self, operation: DelayedOperation, group: ClassicGroup) -> None:
         self._rebalances.try_complete_else_watch(operation, (join_key(group.group_id),))

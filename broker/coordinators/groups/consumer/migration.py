@@ -22,6 +22,7 @@ from odradek.broker.coordinators.groups.classic.group import CONSUMER_PROTOCOL_T
 from odradek.broker.coordinators.groups.classic.member import Member
 from odradek.broker.coordinators.groups.classic.rebalance import Rebalancer
 from odradek.broker.coordinators.groups.classic.states import Event, GroupState
+from odradek.broker.coordinators.groups.classic.stored import decode_group_value, group_value
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.consumer.changes import (
     SetCurrent,
@@ -41,7 +42,7 @@ from odradek.broker.coordinators.groups.consumer.embedded import (
 )
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
-from odradek.broker.coordinators.groups.records import values
+from odradek.broker.coordinators.groups.records import keys
 from odradek.broker.coordinators.groups.records.writer import Entry, GroupWriter
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.timer.clock import Clock
@@ -101,9 +102,7 @@ class Migration:
             )
             return None
         assignment = classic.current_assignment()
-        restored = values.decode_group_value(
-            classic.group_id, values.group_value(classic, assignment), self._clock, classic
-        )
+        restored = decode_group_value(classic.group_id, group_value(classic, assignment), self._clock, classic)
         is_stable = classic.is_in(GroupState.STABLE)
         self._dismiss(classic)
         group = ConsumerGroup(classic.group_id, successor_of=classic)
@@ -186,7 +185,8 @@ class Migration:
         classic.generation_id = group.epoch if generation_id is None else generation_id
         assignment = classic.current_assignment()
         entries: list[Entry] = [(key, None) for key in group.record_keys()]
-        entries.append(self._writer.group_entry(classic, assignment))
+        value = group_value(classic, assignment, self._config.versions.group)
+        entries.append((keys.classic_group(classic.group_id), value))
         at_once: list[ErrorCode] = []
         self._writer.write_records(group.group_id, entries, at_once.append)
         if any(at_once):

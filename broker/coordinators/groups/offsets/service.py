@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from odradek.broker.config.kafka4 import never
 from odradek.broker.coordinators.coordinator_log import VerifiedAppend
+from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.group import GroupBase
 from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata, TransactionalProducer
 from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
@@ -130,7 +131,7 @@ class OffsetService:
         if group is None:
             if self._has_kafka4() and not self._commits.storable(offsets):
                 return None, ErrorCode.OFFSET_METADATA_TOO_LARGE
-            group = self._owned.ensure(group_id)
+            group = self._owned.ensure(group_id, ClassicGroup)
         if group is None or isinstance(group, GroupBase):
             return group, ErrorCode.NOT_COORDINATOR
         return None, ErrorCode.GROUP_ID_NOT_FOUND

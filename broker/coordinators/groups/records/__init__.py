@@ -1,1 +1,1 @@
-"""Groups and offsets as records of `__consumer_offsets`: keys, values, loading and writing."""
+"""Groups and offsets as records of `__consumer_offsets`: their keys, the values of offsets, and the writer."""

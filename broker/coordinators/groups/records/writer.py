@@ -9,7 +9,6 @@ from typing import Any
 from odradek.broker.config.kafka4 import never
 from odradek.broker.coordinators.append_errors import Caller, told
 from odradek.broker.coordinators.coordinator_log import CoordinatorLog, VerifiedAppend, VerifyingLog, Write, in_batches
-from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata, TransactionalProducer
 from odradek.broker.coordinators.groups.records import keys, values
@@ -51,22 +50,15 @@ class GroupWriter:
         self._clock = clock
         self._config = config
 
-    def store_group(
-        self, group: ClassicGroup, assignment: Mapping[str, bytes], on_done: Callable[[ErrorCode], None]
-    ) -> None:
+    def store_group(self, group_id: str, value: bytes, on_done: Callable[[ErrorCode], None]) -> None:
         """Write a classic group's record; `on_done` gets NONE or what the members are told."""
 
         def done(error: ErrorCode, _: int) -> None:
             if error is not ErrorCode.NONE:
-                logger.log(level_of(error), "the record of group %s was not stored: %s", group.group_id, error.name)
+                logger.log(level_of(error), "the record of group %s was not stored: %s", group_id, error.name)
             on_done(told(Caller.CLASSIC_GROUP, error))
 
-        self._append(group.group_id, [self.group_entry(group, assignment)], done)
-
-    def group_entry(self, group: ClassicGroup, assignment: Mapping[str, bytes]) -> Entry:
-        """Key and value of a classic group."""
-        value = values.group_value(group, assignment, self._config.versions.group)
-        return keys.classic_group(group.group_id), value
+        self._append(group_id, [(keys.classic_group(group_id), value)], done)
 
     def write_records(self, group_id: str, entries: Iterable[Entry], on_done: Callable[[ErrorCode], None]) -> None:
         """Write records of a consumer group; `on_done` gets NONE or what the member is told."""

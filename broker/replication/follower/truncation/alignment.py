@@ -1,6 +1,6 @@
 """Aligns a follower's logs with their leader's, before the first fetch and when a response shows a difference.
 
-This module asks the leader and moves the fetch states. `_truncation.py`, `_cuts.py` and `_histories.py` decide what
+This module asks the leader and moves the fetch states. `decision.py`, `cuts.py` and `histories.py` decide what
 happens to the records.
 """
 

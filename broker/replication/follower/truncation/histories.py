@@ -6,11 +6,11 @@ An epoch that both logs have proves nothing then, so the follower also compares 
 |-------------------------------------------------------------------|-----------------------------------------------|
 | is `NEWER`, and continues the leader's                            | keeps it, and asks for a comparison of all    |
 | is `NEWER`, and both go on; the leader's in no later epoch        | keeps it, and is `AHEAD`                      |
-| is `FOREIGN`, but a copy of the leader's (`_copies.py`)           | takes it for its own                          |
+| is `FOREIGN`, but a copy of the leader's (`copies.py`)            | takes it for its own                          |
 | is `AHEAD`, and no election has chosen since; or is `FOREIGN`     | keeps it, and stays out of the ISR            |
 | has other batches than the leader's in the same epoch             | sets them aside, and truncates                |
 | is `ADOPTED`, and no batch shows that it is this topic's          | disputes no leader, and sets aside instead    |
-| otherwise                                                         | follows like any other (`_truncation.py`)     |
+| otherwise                                                         | follows like any other (`decision.py`)        |
 """
 
 from __future__ import annotations

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from odradek.broker.coordinators.groups.classic.stored import decode_group_value, group_value
 from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
 from odradek.broker.coordinators.groups.records import keys, values
 from odradek.broker.coordinators.transactions.records import decode as decode_transaction
@@ -86,7 +87,7 @@ def test_an_instance_that_is_twice_in_a_stored_group_is_refused() -> None:
     twice = [MemberMetadata(member_id=name, group_instance_id="i") for name in ("a", "b")]
     stored = GroupMetadataValue(protocol_type="consumer", generation=1, members=twice)
     with pytest.raises(ProtocolError, match="'i' appears twice"):
-        values.decode_group_value("g", stored.encode_versioned(3), ManualClock())
+        decode_group_value("g", stored.encode_versioned(3), ManualClock())
 
 
 @pytest.mark.parametrize("status", [-1, 99])
@@ -111,9 +112,9 @@ def test_what_kafka_wrote_is_written_again_alike(folder: str, tmp_path: Path) ->
                     group_id = keys.decode_classic_group(record.key)
                     assert keys.classic_group(group_id) == record.key
                     if record.value is not None:
-                        group = values.decode_group_value(group_id, record.value, ManualClock())
+                        group = decode_group_value(group_id, record.value, ManualClock())
                         assignment = {member.member_id: member.assignment for member in group}
-                        assert values.group_value(group, assignment) == record.value
+                        assert group_value(group, assignment) == record.value
                 else:
                     assert keys.offset(*keys.decode_offset(record.key)) == record.key
                     if record.value is not None:
