@@ -1,8 +1,9 @@
-"""Programs written for the earlier releases, after `pip install --upgrade` from each."""
+"""The programs of the previous release's manual, after `pip install --upgrade` from it to a wheel or a git URL."""
 
 import contextlib
 import json
 import re
+import zipfile
 
 import pytest
 
@@ -10,36 +11,30 @@ from odradek import Cluster
 from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.network.version import VERSION
 from tests.installation.environments import Environment, write
-from tests.installation.interface import documented_imports, listed
 from tests.site.test_start import ADDRESS
-from tests.support.house import FOLDERS
 from tests.support.polling import eventually
-from tests.support.releases import EMBEDDED_RELEASE, KAFKA4_RELEASE, TIERED_RELEASE, since, source_of
+from tests.support.releases import EMBEDDED_RELEASE, PORTIONS_RELEASE, since, source_of
 
 pytestmark = pytest.mark.system
 
-below_odradek = pytest.mark.parametrize("commit", since(KAFKA4_RELEASE), indirect=True, scope="module")
-with_registry = pytest.mark.parametrize("commit", since(TIERED_RELEASE), indirect=True, scope="module")
-
-
-@pytest.fixture(scope="module", params=since(EMBEDDED_RELEASE))
-def commit(request):
-    return request.param
-
 
 @pytest.fixture(scope="module")
-def release(commit, tmp_path_factory):
-    return source_of(commit, tmp_path_factory.mktemp("release"))
+def release(tmp_path_factory):
+    return source_of(PORTIONS_RELEASE, tmp_path_factory.mktemp("release"))
 
 
-@pytest.fixture(scope="module")
-def upgraded(release, wheel, tmp_path_factory):
-    """An environment that had the release and now has the wheel."""
+@pytest.fixture(scope="module", params=["wheel", "git_url"])
+def upgraded(request, release, tmp_path_factory):
     environment = Environment(tmp_path_factory.mktemp("upgraded"))
+    upgrade(environment, release, request.getfixturevalue(request.param))
+    return environment
+
+
+def upgrade(environment, release, requirement):
     environment.install(release)
     assert environment.run("odradek", "--version") != f"odradek, version {VERSION}"
-    environment.install("--upgrade", wheel)
-    return environment
+    environment.install("--upgrade", requirement)
+    assert environment.run("odradek", "--version") == f"odradek, version {VERSION}"
 
 
 def examples(page, language="python"):
@@ -63,23 +58,26 @@ def dev_cluster(environment, directory, *options):
         shell("odradek dev stop --all")
 
 
-def test_the_upgrade_leaves_no_old_module(upgraded):
-    assert [path for package in FOLDERS for path in (upgraded.site_packages / package).rglob("*.py")] == []
-    assert upgraded.run(upgraded.python, "-m", "odradek", "--version") == f"odradek, version {VERSION}"
+@pytest.mark.parametrize("commit", since(EMBEDDED_RELEASE))
+def test_the_upgrade_of_any_release_leaves_no_old_module(environment, wheel, tmp_path, commit):
+    upgrade(environment, source_of(commit, tmp_path / "release"), wheel)
+    found = {str(path.relative_to(environment.site_packages)) for path in environment.site_packages.rglob("*.py")}
+    with zipfile.ZipFile(wheel) as archive:
+        assert found == {name for name in archive.namelist() if name.endswith(".py")}
 
 
-def test_documented_imports_are_in_the_public_interface(release):
-    documented = {each for page in release.rglob("*.md") for each in documented_imports(page.read_text())}
-    assert any(each.endswith("spark_jobs.source:register") for each in documented)
-    assert documented <= listed("import ")
+def test_the_imports_of_all_pages(release, upgraded):
+    text = "".join(page.read_text() for page in release.rglob("*.md"))
+    lines = set(re.findall(r"^ *(from odradek\S* import .*)", text, re.MULTILINE))
+    assert "from odradek.spark_jobs.source import register" in lines
+    upgraded.evaluate("\n".join(lines))
 
 
 def test_the_python_examples(release, upgraded):
     [program] = examples(release / "docs" / "start" / "python.md")
-    assert re.search("9 orders(, all of them)? after a broker", upgraded.evaluate(program))
+    assert "9 orders after a broker" in upgraded.evaluate(program)
 
 
-@below_odradek
 def test_the_testcontainers_example(release, upgraded):
     [program] = examples(next(release.glob("docs/**/testcontainers.md")))
     [port] = free_ports(1)
@@ -95,7 +93,7 @@ def test_the_pytest_examples(release, upgraded, tmp_path):
 @pytest.mark.timeout(900)
 def test_the_spark_examples(release, upgraded, tmp_path):
     [program] = examples(release / "docs" / "start" / "spark.md")
-    [overview] = [page for name in ("spark.md", "spark/README.md") for page in (release / "docs").glob(name)]
+    overview = release / "docs" / "spark" / "README.md"
     register = "".join(each for each in examples(overview) if "import register" in each and "builder" not in each)
     assert "register(spark)" in program + register
     with Cluster(data_dir=tmp_path / "data") as cluster:
@@ -105,9 +103,7 @@ def test_the_spark_examples(release, upgraded, tmp_path):
     assert shown.splitlines()[-1] == "1000"
 
 
-@with_registry
 def test_the_examples_of_the_readme(release, upgraded, tmp_path):
-    """After 0.6.0 the program moved to the installation page, and the test to the page on pytest."""
     pages = ("README.md", "docs/start/install.md", "docs/start/pytest.md")
     program, test, *_ = (each for page in pages for each in examples(release / page) if "spark" not in each)
     test = test.partition("\n\n\n@pytest.mark")[0]
@@ -116,7 +112,6 @@ def test_the_examples_of_the_readme(release, upgraded, tmp_path):
     assert "1 passed" in upgraded.run(upgraded.python, "-m", "pytest", cwd=write(tmp_path, files))
 
 
-@with_registry
 def test_the_schema_examples(release, upgraded, tmp_path):
     page = release / "docs" / "start" / "schemas.md"
     _, *steps, _ = examples(page, "sh")
@@ -128,7 +123,6 @@ def test_the_schema_examples(release, upgraded, tmp_path):
     assert "1 passed" in upgraded.run(upgraded.python, "-m", "pytest", cwd=write(tmp_path, {"test_it.py": test}))
 
 
-@with_registry
 def test_the_work_queue_example(release, upgraded, tmp_path):
     page = release / "docs" / "start" / "work-queue.md"
     [commands], [program] = examples(page, "sh"), examples(page)
@@ -143,7 +137,6 @@ def test_the_work_queue_example(release, upgraded, tmp_path):
             worker.kill()
 
 
-@with_registry
 def test_the_command_line_examples(release, upgraded, tmp_path):
     page = (release / "docs" / "start" / "command-line.md").read_text()
     tour = page.partition("From the shell:")[2].partition("## One broker by itself")[0]
@@ -157,7 +150,6 @@ def test_the_command_line_examples(release, upgraded, tmp_path):
     assert {"Created topic orders.", "alice\t3 apples", "bob\ta pear"} <= set(shown.splitlines())
 
 
-@with_registry
 def test_the_security_example(release, upgraded, tmp_path):
     [program] = examples(release / "docs" / "security" / "README.md")
     with dev_cluster(upgraded, tmp_path, "--secure", "--data-dir", "dev"):

@@ -16,7 +16,7 @@ from benchmarks.method.raw_topic import Brokers
 from benchmarks.method.rounds import log
 from benchmarks.method.targets import CLOCK, HOST, ROOT, start_zookeeper
 from benchmarks.throughput.security import MECHANISM, PASSWORD, USER
-from hatch_build import MODULE, SOURCE, compile_walk
+from hatch_build import compile_walk
 from odradek.client.admin.users import new_password
 from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
@@ -56,8 +56,9 @@ def variant_named(name: str, directory: Path) -> Variant:
             f"the side {name!r} is not kafka, odradek, two-disks, memory-pool, no-holds, depth-N or a commit"
         )
     tree = source_of(name, Path(tempfile.mkdtemp(dir=directory)))
-    if (tree / SOURCE).exists() and (failure := compile_walk(tree / SOURCE, tree / MODULE)):
-        raise ValueError(f"the C module of {name} does not compile: {failure}")
+    for source in tree.glob("log/records/**/*walk.c"):  # its name and folder differ between commits
+        if failure := compile_walk(source, source.with_suffix(".abi3.so")):
+            raise ValueError(f"the C module of {name} does not compile: {failure}")
     return Variant(name, tree=tree)
 
 
