@@ -282,7 +282,7 @@ def _more(supervisor: Supervisor, *, shows_console: bool, shows_password: bool, 
         console += f"{NEEDS_EXTRA}\n"
     if supervisor.security is None:
         return console
-    from odradek.dev.security.client_access import client_texts
+    from odradek.dev.security.client_texts import client_texts
 
     return console + client_texts(supervisor.security, supervisor.cluster.bootstrap, shows_password=shows_password)
 

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from odradek.dev.private_files import write_private
-from odradek.dev.security.settings import ADMIN, DevSecurity
 from odradek.log.files.properties_text import format_properties
 from odradek.network.client.mechanisms import LOGIN_MODULES
 from odradek.network.sasl.jaas import format_module
-
-# Whose configuration is shown: one for whom ACLs count.
-_SHOWN = "alice"
 
 
 def login_module(mechanism: str, **options: str) -> str:
@@ -84,34 +80,6 @@ class ClientFiles:
         write_private(self.java, format_properties(access.java(), "of odradek dev").encode("latin-1"))
         write_private(self.librdkafka, _json(access.librdkafka()))
         write_private(self.spark, _json(access.spark()))
-
-
-def client_texts(security: DevSecurity, bootstrap: str, *, shows_password: bool = False) -> str:
-    """Lines. With `shows_password` they hold the password of one user, who may write and create topics."""
-    name = _SHOWN if security.has_users else security.names[0]
-    access, files = security.access(name, bootstrap), security.files(name)
-    if not shows_password:
-        access = replace(access, password="PASSWORD")
-    lines = [f"{security.protocol}; files for clients are in {security.directory}"]
-    if security.has_users:
-        lines += [
-            f"users: {ADMIN} is a super user, alice can create and write to topics, bob can read, others need ACLs",
-            f"`odradek` commands run as {ADMIN}; the settings below are for {name}",
-        ]
-        if not shows_password:
-            lines.append("PASSWORD is in the named files, and is shown only on a terminal")
-    lines += ["", f"confluent-kafka ({files.librdkafka.name}):"]
-    lines += [f'    "{key}": "{_escaped(value)}",' for key, value in access.librdkafka().items()]
-    lines += ["", f"Java clients, Kafka's tools ({files.java.name}):"]
-    lines += [f"    {key}={_escaped(value)}" for key, value in access.java().items()]
-    lines += ["", f'Spark, format("kafka") ({files.spark.name}):']
-    lines += [f"    .option({key!r}, {value!r})" for key, value in access.spark().items()]
-    return "\n".join(lines) + "\n"
-
-
-def _escaped(value: str) -> str:
-    """A path on Windows has backslashes, which Python and properties files would take for escapes."""
-    return value.replace("\\", "\\\\")
 
 
 def _json(values: dict[str, str]) -> bytes:
