@@ -74,10 +74,6 @@ class LogConfig:
     """The age at which a segment rolls; compaction lag can ask for less than `segment.ms`."""
     any_timestamp: bool = field(init=False, repr=False, compare=False)
     """Whether no limit is set on the timestamps of records."""
-    stores_as_sent: bool = field(init=False, repr=False, compare=False)
-    """Whether a well-formed batch is kept as the client made it, whatever keys and timestamps it has."""
-    keeps_own_batches: bool = field(init=False, repr=False, compare=False)
-    """Whether an uncompressed batch that a coordinator has built is kept as it is."""
     shares_writes: bool = field(init=False, repr=False, compare=False)
     """Whether a leader may write several batches at once: a segment fills before its indexes would with an entry for
     every batch that is due one, as Kafka's recovery rebuilds them."""
@@ -96,17 +92,6 @@ class LogConfig:
         derive("delete", "delete" in self.cleanup_policy)
         derive("max_segment_ms", min(self.segment_ms, self.max_compaction_lag_ms) if compact else self.segment_ms)
         derive("any_timestamp", any_timestamp)
-        derive(
-            "stores_as_sent",
-            self.compression_type == "producer"
-            and self.message_timestamp_type == "CreateTime"
-            and any_timestamp
-            and not compact,
-        )
-        derive(
-            "keeps_own_batches",
-            self.compression_type in ("producer", "uncompressed") and self.message_timestamp_type == "CreateTime",
-        )
         most_entries = self.segment_bytes // (self.index_interval_bytes + 1) + 2
         derive("shares_writes", most_entries * _TIME_INDEX_ENTRY_BYTES <= self.segment_index_bytes)
 

@@ -70,9 +70,7 @@ def make_replica_manager(
     delayed = _make_purgatories(config, clock, metrics, workers)
     alter_partition: AlterPartitionSender
     if config.version.uses_alter_partition:
-        alter_partition = AlterPartitionManager(
-            config.broker_id, broker_epoch, metadata_cache.topic_name, channel, scheduler
-        )
+        alter_partition = AlterPartitionManager(config.broker_id, broker_epoch, channel, scheduler)
     else:
         zk_isr = ZkIsrManager(zk, scheduler, clock)
         zk_isr.start()

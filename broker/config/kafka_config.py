@@ -48,11 +48,6 @@ class KafkaConfig:
         self.log_dirs: list[str] = self._log_dirs()
         check_values(self._values)
 
-    @classmethod
-    def from_file(cls, path: str | Path | None, overrides: Mapping[str, str] | None = None) -> KafkaConfig:
-        """Read `server.properties`; `overrides` (from `--override key=value`) win over it."""
-        return cls(read_properties(path, overrides))
-
     def __getitem__(self, name: str) -> Any:
         """The typed value of `name`; `KeyError` for a name that is no broker key."""
         return self._values[name]

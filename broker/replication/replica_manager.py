@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
@@ -61,7 +61,6 @@ from odradek.timer.worker import Workers
 
 logger = logging.getLogger("broker.replication.replica_manager")
 
-ALL_REPLICAS: Final = -1
 _METRICS_FLUSH_MS = 1000
 
 

@@ -125,12 +125,10 @@ class LogReadResult:
         "aborted_transactions",
         "basis",
         "diverging_epoch",
-        "encoded",
         "error",
         "fetch_offset_metadata",
         "high_watermark",
         "last_stable_offset",
-        "leader_log_end_offset",
         "log_start_offset",
         "preferred_read_replica",
         "records",
@@ -145,7 +143,6 @@ class LogReadResult:
         high_watermark: int = -1,
         last_stable_offset: int = -1,
         log_start_offset: int = -1,
-        leader_log_end_offset: int = -1,
         aborted_transactions: Sequence[Any] | None = None,
         diverging_epoch: EpochEndOffset | None = None,
         preferred_read_replica: int = -1,
@@ -157,7 +154,6 @@ class LogReadResult:
         self.high_watermark = high_watermark
         self.last_stable_offset = last_stable_offset
         self.log_start_offset = log_start_offset
-        self.leader_log_end_offset = leader_log_end_offset
         self.aborted_transactions = aborted_transactions
         self.diverging_epoch = diverging_epoch
         self.preferred_read_replica = preferred_read_replica

@@ -149,10 +149,6 @@ class ReplicaTraffic:
         quota = self.throttles.follower
         return quota.is_throttled(tp) and not state.is_replica_in_sync and quota.is_exceeded()
 
-    def received(self, tp: TopicPartition, partition: Partition, size: int) -> None:
-        """Count what this follower was sent."""
-        self.received_together([(tp, partition, size)])
-
     def received_together(self, sizes: Iterable[tuple[TopicPartition, Partition, int]]) -> None:
         """Count the records of one response to this follower."""
         quota, total = self.throttles.follower, 0
@@ -164,10 +160,6 @@ class ReplicaTraffic:
                 quota.record(size)
         if total:
             self._metrics.all_topics.replication_bytes_in.mark(total)
-
-    def sent(self, tp: TopicPartition, replica_id: int, size: int) -> None:
-        """Count what another follower is sent."""
-        self.sent_together(replica_id, [(tp, size)])
 
     def sent_together(self, replica_id: int, sizes: Iterable[tuple[TopicPartition, int]]) -> None:
         """Count the records of one response to another follower."""

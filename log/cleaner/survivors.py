@@ -15,7 +15,7 @@ from odradek.log.records.batch import HEADER_SIZE, LOG_APPEND_TIME, NO_TIMESTAMP
 from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT, Codec
 from odradek.log.records.old_formats import LegacyBatch, encode_message, encode_wrapper
 from odradek.log.records.record import BatchBuilder, batch_attributes, record_bytes
-from odradek.log.records.scan.bulk import IN_TRANSACTION, KEYS, Scan, native, scan
+from odradek.log.records.scan.bulk import IN_TRANSACTION, Scan, native
 from odradek.log.records.scan.python_bulk import NO_VALUE
 
 
@@ -70,14 +70,6 @@ class RetentionRules:
     stats: CleanerStats
     removable_below: int = MAX_INT64
     cleaned: range = range(0)
-
-    def clean(self, batch: RecordBatch | LegacyBatch) -> bytes | memoryview | None:
-        """What is left of a batch: the same bytes, a new batch, or None.
-
-        Raises CorruptRecordError when the checksum is wrong, so that damage does not get a fresh one.
-        """
-        batch.ensure_valid()
-        return next((data for _, data in self.clean_all(scan(batch.view, range(MAX_INT64), KEYS))), None)
 
     def clean_all(self, found: Scan) -> Iterator[tuple[int, bytes | memoryview]]:
         """The index and the remains of each batch that leaves any. A batch that is written again is `bytes`."""

@@ -70,11 +70,6 @@ class LogAppendInfo:
     duplicate: bool = False
     conversion: Conversion | None = None
 
-    @property
-    def message_count(self) -> int:
-        """Offsets taken by the append."""
-        return self.last_offset - self.first_offset + 1 if self.first_offset >= 0 else 0
-
 
 class Run:
     """The batches that one partition takes together, and their outcomes. Each is under a key for its sender.

@@ -200,12 +200,6 @@ class LeaderEpochCache:
                 return requested_epoch, self._starts[0]
             return self._epochs[higher - 1], self._starts[higher]
 
-    def previous_epoch(self, epoch: int) -> int | None:
-        """The greatest known epoch below `epoch`."""
-        with self._lock:
-            index = bisect_left(self._epochs, epoch)
-            return self._epochs[index - 1] if index else None
-
     def truncate_from_end(self, end_offset: int) -> None:
         """Drops entries that start at or after `end_offset`; no effect on a negative one."""
         with self._lock:

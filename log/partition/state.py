@@ -215,16 +215,8 @@ class LogBase:
         return self.local.end.message_offset
 
     @property
-    def log_end_offset_metadata(self) -> LogOffsetMetadata:
-        return self.local.end
-
-    @property
     def recovery_point(self) -> int:
         return self.local.recovery_point
-
-    @property
-    def unflushed_messages(self) -> int:
-        return self.local.unflushed_messages
 
     @property
     def last_flushed_ms(self) -> int:

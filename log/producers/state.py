@@ -355,10 +355,6 @@ class ProducerStateManager:
     def latest_snapshot_offset(self) -> int | None:
         return self._snapshots[-1] if self._snapshots else None
 
-    @property
-    def oldest_snapshot_offset(self) -> int | None:
-        return self._snapshots[0] if self._snapshots else None
-
     def snapshot_path(self, offset: int) -> str:
         """Where the snapshot at `offset` lies."""
         return os.path.join(self.directory, snapshot_name(offset))
@@ -475,12 +471,8 @@ class ProducerStateManager:
         self._forget_snapshot(offset)
         unlink_if_exists(self.snapshot_path(offset))
 
-    def mark_snapshot_for_deletion(self, offset: int) -> str | None:
-        """Renames the snapshot at `offset` to end in `.deleted` and returns the new path; None if there is none."""
-        return self.set_snapshot_aside(offset) if self._forget_snapshot(offset) else None
-
     def forget_snapshots(self, offsets: Iterable[int]) -> list[int]:
-        """The first half of `mark_snapshot_for_deletion`, for many; returns the offsets that had a snapshot."""
+        """Stop using these snapshots, and return the offsets that had one. `set_snapshot_aside` renames their files."""
         forgotten = set(offsets).intersection(self._snapshots)
         if forgotten:
             self.is_durable = False
@@ -488,12 +480,12 @@ class ProducerStateManager:
         return sorted(forgotten)
 
     def set_snapshot_aside(self, offset: int) -> str | None:
-        """The second half, which needs only the log's `files_lock`."""
+        """Rename a forgotten snapshot to end in `.deleted`, and return the new path. It needs only `files_lock`."""
         path = self.snapshot_path(offset)
         return path + DELETED_SUFFIX if rename_if_exists(path, path + DELETED_SUFFIX) else None
 
     def delete_marked_snapshot(self, path: str) -> None:
-        """Removes what `mark_snapshot_for_deletion` has renamed; needs no lock."""
+        """Removes what `set_snapshot_aside` has renamed; needs no lock."""
         # The partition directory may have another name by now.
         unlink_if_exists(os.path.join(self.directory, os.path.basename(path)))
 

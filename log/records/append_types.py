@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
-from odradek.log.records.batch import CREATE_TIME, LOG_APPEND_TIME, NO_TIMESTAMP, Buffer, RecordBatch
+from odradek.log.records.batch import CREATE_TIME, LOG_APPEND_TIME, Buffer, RecordBatch
 from odradek.log.records.budget import TooCostlyError
 from odradek.log.records.traits import CONTROL, NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REBUILT, REFUSED, TRANSACTIONAL
 
@@ -85,14 +85,6 @@ class UpConverted:
     def __len__(self) -> int:
         """Bytes as sent, which is what meters count."""
         return len(self.sent)
-
-    def numbered(self, next_offset: int, leader_epoch: int, now_ms: int) -> ValidatedRecords:
-        """With what only the moment of the append tells."""
-        checked = as_checked(self.batch, Rebuilt(self.source_codec, len(self), self.conversion))
-        batch = checked.stamped(now_ms)
-        batch.assign(next_offset, leader_epoch)
-        append_ms = now_ms if checked.traits & NEEDS_APPEND_TIME else NO_TIMESTAMP
-        return ValidatedRecords(batch.view, batch, self.source_codec, append_ms, True, self.conversion)
 
 
 class Rebuilt(NamedTuple):

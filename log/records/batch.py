@@ -234,15 +234,6 @@ class RecordBatch(CodecAttributes):
 
     # Changes in place.
 
-    def set_base_offset(self, offset: int) -> None:
-        """Assigns the offset of the first record; the checksum stays valid."""
-        _INT64.pack_into(self._writable(), self.position, offset)
-        self.base_offset = offset
-
-    def set_last_offset(self, offset: int) -> None:
-        """Assigns the base offset such that the last record gets `offset`; the checksum stays valid."""
-        self.set_base_offset(offset - self.last_offset_delta)
-
     def assign(self, base_offset: int, leader_epoch: int) -> None:
         """What a leader assigns to every batch; the checksum stays valid. Raises TypeError over read-only bytes."""
         _ASSIGNED.pack_into(self.buffer, self.position, base_offset, self.batch_length, leader_epoch)

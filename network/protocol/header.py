@@ -159,7 +159,7 @@ def encode_request_parts(header: RequestHeader, message: Message) -> list[Part]:
 
 
 def encode_response_parts(header: RequestHeader, message: Message) -> list[Part]:
-    """The whole frame of the answer to `header`, size included, as a gather list (see `Message.encode_parts`)."""
+    """The whole frame of the answer to `header`, size included, as a gather list. Records are not copied."""
     version = header.api_version
     tagged = version >= _HEADER_1_FROM[header.api_key]
     frame = _FRAME_1 if tagged else _FRAME_0

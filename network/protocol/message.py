@@ -176,13 +176,6 @@ class Message(Struct):
             _read_marked(parts, marks)
         return b"".join(parts)
 
-    def encode_parts(self, version: int) -> list[Part]:
-        """The message as a gather list: record buffers and file ranges as they are, the bytes between them joined."""
-        parts: list[Any] = []
-        marks: list[int] = []
-        self.encode_into(parts, marks, version)
-        return gather(parts, marks)
-
     def encode_into(self, parts: list[Any], marks: list[int], version: int) -> None:
         """Append pieces to `parts`, and to `marks` the indexes of those that hold records."""
         encoder = self._encoders.get(version) or self._compile_encoder(version)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import NamedTuple, cast
 
 from odradek.client.errors import CommandError
-from odradek.client.fetcher import BY_NAME_VERSION, FetchSettings
+from odradek.client.fetcher import FetchSettings
 from odradek.log.errors import LogError
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
@@ -16,9 +16,7 @@ from odradek.log.records.visibility import with_visibility
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.fetch import PartitionData
 
-MAX_FETCH_VERSION = BY_NAME_VERSION
 MAX_WAIT_MS = FetchSettings().wait_ms
-PARTITION_BYTES = FetchSettings().partition_bytes
 
 Batch = RecordBatch | LegacyBatch
 

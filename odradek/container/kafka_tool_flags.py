@@ -193,8 +193,6 @@ class Line:
             self._refuse(rest[0].partition("=")[0], "")
         if rest:
             raise CommandError(f"{rest[0].partition('=')[0]!r} is not the value of any flag")
-        if "config" in self.given and self.given.keys() & {"list", "describe"}:
-            self.given["command-config"] = self.given.pop("config")  # health checks of earlier releases may say so
         self.properties: dict[str, str] = {}
         for item in self.given.get("property", ()):
             key, _, value = item.partition("=")

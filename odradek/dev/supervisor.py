@@ -62,10 +62,8 @@ class Plan:
     security: str = PLAINTEXT
     # From the start until all brokers serve.
     ready_timeout_ms: int = READY_TIMEOUT_MS
-    # Where each broker serves its console; without ports none does.
-    console_ports: list[int] = field(default_factory=list)
     consoles: Sequence[socket.socket] = field(default=(), kw_only=True)
-    """Sockets that are bound already, instead of `console_ports`."""
+    """Where each broker serves its console; without sockets none does."""
     # Created before the cluster counts as ready.
     topics: Sequence[InitialTopic] = ()
     containers: ContainerListeners | None = field(default=None, kw_only=True)
@@ -139,7 +137,7 @@ class Supervisor:
         settings = {**login.broker_settings, **settings}
         if plan.registry is not None:
             registry = self._add_registry(plan.registry)
-            if plan.consoles or plan.console_ports or "odradek.http.port" in settings:
+            if plan.consoles or "odradek.http.port" in settings:
                 settings = {**registry.console_settings(settings), **settings}
         self._cluster = DevCluster(
             plan.ports,
@@ -149,7 +147,6 @@ class Supervisor:
             settings,
             log_level=plan.log_level,
             security=self._security,
-            console_ports=plan.console_ports,
             consoles=plan.consoles,
             containers=plan.containers,
             faults=plan.directory.absolute(),

@@ -45,8 +45,6 @@ class _Codec(Protocol):
 class ValueDecoder:
     """Decodes each value by the schema that its frame names. Not thread-safe, and not bounded in time or memory."""
 
-    is_framed = staticmethod(is_framed)
-
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
         self._codecs: dict[int, _Codec | str] = {}

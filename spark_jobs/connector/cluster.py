@@ -17,13 +17,12 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.spark_jobs.connector.kept_clients import clients
 from odradek.spark_jobs.connector.offsets.group_offsets import COMMIT_TIMEOUT_MS, GroupCommits, committed_offsets
-from odradek.spark_jobs.options.connection import ClientSettings, required_bootstrap
+from odradek.spark_jobs.options.connection import required_bootstrap
 from odradek.spark_jobs.options.read import EARLIEST, LATEST, Partition, ReadOptions
 from odradek.spark_jobs.workers.contact import Contact
 from odradek.timer.clock import Clock, SystemClock, pause
 
 # How long offsets are asked for while partitions change their leader, by default.
-OFFSETS_TIMEOUT_MS = ClientSettings().lookup_timeout_ms
 _MOVE_BACKOFF_MS = 100
 _INTERNAL_BY_PATTERN = frozenset({"__consumer_offsets", "__transaction_state"})
 

@@ -8,45 +8,24 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from odradek.schemas.framing import HEAD, MAX_DEPTH, FrameError, message_path
+from odradek.schemas.framing import HEAD
 from odradek.schemas.identity import HEAD_SIZES, split
 from odradek.timer.plurals import counted
 
-__all__ = ["HEAD", "MAX_DEPTH", "FrameError", "Framed", "message_path", "take_apart"]
 
-
-class Framed(NamedTuple):
-    """A column taken apart. What is null is neither in `groups` nor in `errors`."""
+class _Frames(NamedTuple):
+    """A column taken apart, with the payloads left where they are. What is null is in neither mapping."""
 
     groups: dict[int, npt.NDArray[np.int64]]
     """Rows by schema id or GUID."""
     errors: dict[int, str]
     """What is wrong, by row."""
-    payloads: list[Any]
-    """For each row the bytes behind the frame; None where there are none."""
-
-
-class _Frames(NamedTuple):
-    """As `Framed`, with the payloads left where they are."""
-
-    groups: dict[int, npt.NDArray[np.int64]]
-    errors: dict[int, str]
     data: npt.NDArray[np.uint8]
     spans: npt.NDArray[np.int64]
     """For each row of a group, the start and end of its payload in `data`."""
 
     def payload(self, row: int) -> bytes:
         return self.data[self.spans[row, 0] : self.spans[row, 1]].tobytes()
-
-
-def take_apart(column: pa.Array) -> Framed:
-    """Frames of a binary column, all rows at once."""
-    frames = frames_of(column)
-    payloads: list[Any] = [None] * len(column)
-    for rows in frames.groups.values():
-        for row in rows.tolist():
-            payloads[row] = frames.payload(row)
-    return Framed(frames.groups, frames.errors, payloads)
 
 
 def frames_of(column: pa.Array) -> _Frames:

@@ -5,12 +5,14 @@ from odradek.broker.console.question import Question
 from odradek.broker.console.reading import LATEST, offsets
 from odradek.broker.console.records.responses import responses
 from odradek.cli.records.bench_loads import ProduceLoad
-from odradek.cli.records.consume import Reader
+from odradek.cli.records.consuming.ranges import Range
+from odradek.cli.records.consuming.session import Session
+from odradek.cli.records.consuming.subscription import Subscription
 from odradek.client.groups.offsets import EARLIEST
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.messages.produce import ProduceResponse
 from odradek.timer.chance import SeededChance
-from odradek.timer.clock import ManualClock
+from odradek.timer.clock import ManualClock, SystemClock
 from tests.support import commands
 from tests.support.lost_responses import forget_batch, lose_responses
 from tests.support.polling import eventually
@@ -37,12 +39,15 @@ def test_produce_without_acks_expects_no_response(topic):
 def test_consume_skips_nothing_of_a_topic_that_is_recreated_between_two_metadata_requests(client, topic, monkeypatch):
     monkeypatch.setattr("odradek.cli.records.consuming.session.METADATA_INTERVAL_MS", 3_600_000)
     topic.write(b"old")
-    records = Reader(client, topic.name, 0, EARLIEST, False).records(60_000)
-    assert next(records)[1].value == b"old"
+    session = Session(client, SystemClock(), Subscription([topic.name], 0), Range(EARLIEST, isolation_level=0), print)
+    session.idle_timeout_ms = 60_000
+    session.start()
+    records = (record for fetched in session.fetch() for batch in fetched.batches for record in fetched.records(batch))
+    assert next(records).value == b"old"
     topic.write(b"old too")  # completes the fetch in flight
     topic.recreate()
     topic.write(b"first", b"second", b"third")
-    values = (record.value for _, record in records)
+    values = (record.value for record in records)
     assert next(value for value in values if value != b"old too") == b"first"
 
 

@@ -6,8 +6,8 @@ import base64
 import contextlib
 import json
 import os
-import runpy
 import shutil
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -15,8 +15,10 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 import odradek
+from odradek.container.configuration import volumes
+from odradek.container.layout import Layout
+from odradek.container.plan import Plan, RefusedError
 from odradek.dev.children.child import free_ports
-from odradek.log.files.properties_text import parse_properties
 from odradek.log.records.record import iter_records
 from odradek.log.remote.intent import load_intent
 from odradek.log.remote.store.folder import FolderStore
@@ -228,11 +230,17 @@ def test_the_intent_of_a_tiered_partition_is_read(tmp_path, release):
     assert intent.end_offset >= data.UPLOADED
 
 
-def container_log_dirs(volume, **environment):
+def container_log_dirs(volume, log_dirs=""):
     """The log.dirs that the image's entry point configures when its volume is mounted at `volume`."""
-    entrypoint = runpy.run_path(str(ROOT / "docker" / "entrypoint.py"))
-    entrypoint["DEFAULTS"]["log.dirs"] = str(volume)
-    return parse_properties(entrypoint["with_log_directory"](entrypoint["properties"](environment, "")))["log.dirs"]
+    root = Path(tempfile.mkdtemp(dir=volume.parent))
+    own = root / volumes.OWN.lstrip("/")
+    own.parent.mkdir(parents=True)
+    own.symlink_to(volume)
+    plan = Plan(Layout(root), {}, {})
+    if log_dirs:
+        plan.settings["log.dirs"] = log_dirs.format(own=own)
+    volumes.choose(plan)
+    return str(Path(plan.settings["log.dirs"]).resolve())
 
 
 def test_compose_volumes_open_whole(tmp_path):
@@ -260,10 +268,10 @@ def test_the_log_directory_of_a_volume(tmp_path):
     volume = data_of(JAVA_RELEASE, tmp_path) / "broker-0"
     for current in (volume / "data", tmp_path / "new"):
         assert container_log_dirs(current) == str(current)
-    assert container_log_dirs(volume, KAFKA_LOG_DIRS=f"{volume}/") == str(volume / "data")
+    assert container_log_dirs(volume, "{own}/") == str(volume / "data")
     (volume / "data" / "orders-0").rename(volume / "orders-0")
-    assert container_log_dirs(volume, KAFKA_LOG_DIRS="/custom") == "/custom"
-    with pytest.raises(SystemExit, match=r"two log directories.*\(1 partition\).*\(11 partitions\)"):
+    assert container_log_dirs(volume, "/custom") == "/custom"
+    with pytest.raises(RefusedError, match=r"two log directories.*\(1 partition\).*\(11 partitions\)"):
         container_log_dirs(volume)
 
 

@@ -11,7 +11,6 @@ import pytest
 from confluent_kafka import Consumer
 
 from odradek.cli.records.bench_loads import ConsumeLoad
-from odradek.cli.records.consume import EARLIEST, Reader
 from odradek.container.kafka_tools import run as run_tool
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
@@ -314,16 +313,6 @@ class TestGroups:
             assert numbers(output.wait_for(2)) == ours
             other.close()
             assert numbers(output.wait_for(4)) == [0, 1, 2, 3]
-
-
-def test_reader_continues_where_its_caller_stopped(cluster, minutes):
-    with cluster.client() as client:
-        reader = Reader(client, minutes[0], 2, EARLIEST, False)
-        assert next(reader.records(100))[1].value == b"59"
-        assert [(partition, record.offset) for partition, record in reader.records(100)] == [
-            (2, offset) for offset in range(1, 20)
-        ]
-        assert reader.at_end_of_batch
 
 
 def test_a_closed_pipe_is_not_taken_for_an_unreachable_broker(cluster, minutes):

@@ -100,7 +100,7 @@ class MemoryTopic:
         batches = self.batches[partition]
         offset = batches[-1].next_offset if batches else 0
         view = RecordBatch(bytearray(batch))
-        view.set_base_offset(offset)
+        view.assign(offset, view.partition_leader_epoch)
         batches.append(view)
         return offset
 

@@ -76,10 +76,6 @@ class MetadataVersion:
         return self.at_least("3.0-IV0")
 
     @property
-    def has_leader_recovery_state(self) -> bool:
-        return self.at_least("3.2-IV0")
-
-    @property
     def fetch_request_version(self) -> int:
         return _first(self, _FETCH, 1)
 

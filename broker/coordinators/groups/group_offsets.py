@@ -161,10 +161,6 @@ class GroupOffsets:
                 self._earlier.setdefault((None, partition), []).append(CommittedOffset(-1, pending[partition]))
         pending.update(offsets.items())
 
-    def appended(self, partition: TopicPartition, commit: CommittedOffset) -> None:
-        """The commit is in the log and acknowledged."""
-        self.all_appended({partition: commit.value}, commit.batch_offset)
-
     def all_appended(self, offsets: _Offsets, batch_offset: int) -> None:
         """The batch with these offsets is in the log and acknowledged."""
         if offsets is self._awaited:

@@ -60,11 +60,9 @@ class AlterPartitionManager:
         self,
         broker_id: int,
         broker_epoch: Callable[[], int],
-        topic_name: Callable[[bytes], str | None],
         channel: Channel,
         scheduler: Scheduler,
     ) -> None:
-        """`topic_name` is ignored: metadata may have lost the topic id of a response, which the request still has."""
         self._broker_id = broker_id
         self._broker_epoch = broker_epoch
         self._channel = channel

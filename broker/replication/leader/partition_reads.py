@@ -83,7 +83,7 @@ def read_records(
             leader_end = log.local.end.message_offset
             # A follower deletes its records below the start that it is told.
             start = log.start.offset if follower is None else log.start.deleted_below
-            result = LogReadResult(_NONE, None, None, log.high_watermark, log.last_stable_offset, start, leader_end)
+            result = LogReadResult(_NONE, None, None, log.high_watermark, log.last_stable_offset, start)
             if last_fetched_epoch >= 0:
                 diverging = find_divergence(log, data)
                 if diverging is not None:

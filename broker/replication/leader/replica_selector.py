@@ -81,7 +81,6 @@ class ReplicaSelector:
                 high_watermark=log.high_watermark,
                 last_stable_offset=log.last_stable_offset,
                 log_start_offset=log.log_start_offset,
-                leader_log_end_offset=log.log_end_offset,
                 preferred_read_replica=chosen.broker_id,
             )
 

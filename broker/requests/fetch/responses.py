@@ -271,7 +271,7 @@ def result_of(answer: PartitionData) -> LogReadResult:
     diverging = answer.diverging_epoch
     result = LogReadResult(
         ErrorCode.of(answer.error_code), None, None, answer.high_watermark, answer.last_stable_offset,
-        answer.log_start_offset, -1, answer.aborted_transactions,
+        answer.log_start_offset, answer.aborted_transactions,
         Divergence(diverging.epoch, diverging.end_offset) if diverging.epoch >= 0 else None,
         answer.preferred_read_replica,
     )  # fmt: skip

@@ -13,7 +13,6 @@ from odradek.controller.zk.znodes.access import MAX_ATTEMPTS, ControllerMovedErr
 from odradek.controller.zk.znodes.controllership import ControllerZnodes
 from odradek.controller.zk.znodes.payloads import (
     decode_config,
-    decode_config_change,
     encode_config,
     encode_config_change,
 )
@@ -162,19 +161,6 @@ class ConfigZnodes(ControllerZnodes):
     def delete_config(self, entity_path: str) -> None:
         """Remove the config znode of an entity and what is below it."""
         self.delete_recursive(paths.config_entity(entity_path))
-
-    def create_config_change(self, entity_path: str) -> None:
-        """Tell all brokers to read the config of an entity again."""
-        self.create_sequential(*_notification(entity_path))
-
-    def config_change_names(self) -> list[str]:
-        """Names of all config change notifications. Arms the child watch if a handler is registered."""
-        return sorted(self.children(paths.CONFIG_CHANGES))
-
-    def config_change(self, name: str) -> str | None:
-        """The entity path that a notification names; None if it is gone or no JSON. Raises `PayloadError`."""
-        found = self.read(f"{paths.CONFIG_CHANGES}/{name}")
-        return None if found is None else decode_config_change(found[0])
 
     def _controller_guard(self) -> Check:
         found = self.controller_with_version()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from odradek.controller.zk.ops import Code, Create, Delete, SetData
+from odradek.controller.zk.ops import Code, Delete, SetData
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.access import ZnodeAccess
 from odradek.controller.zk.znodes.payloads import (
@@ -107,11 +107,3 @@ class NotificationZnodes(ZnodeAccess):
             return data if wanted == current else encode_feature(wanted)
 
         return self.update(paths.FEATURE, changed, fence)
-
-    def write_feature(self, feature: FeatureZnode) -> int:
-        """Create or replace `/feature`; returns its new version."""
-        data = encode_feature(feature)
-        while (stat := self._checked(SetData(paths.FEATURE, data), Code.NO_NODE).stat) is None:
-            if self._checked(Create(paths.FEATURE, data), Code.NODE_EXISTS).ok:
-                return 0
-        return stat.version

@@ -22,7 +22,6 @@ from odradek.controller.zk.znodes.payloads import (
     decode_reassignment,
     decode_topic,
     encode_partition_state,
-    encode_partitions,
     encode_reassignment,
     encode_topic,
 )
@@ -70,11 +69,6 @@ class TopicZnodes(ZnodeAccess):
     def set_topic(self, topic: str, znode: TopicZnode, fence: int = UNFENCED) -> None:
         """Replace a topic's id and assignment; anything that must survive is in `znode`."""
         self._checked_write(SetData(paths.topic(topic), encode_topic(znode)), fence)
-
-    def set_topics(self, topics: Mapping[str, TopicZnode], fence: int) -> dict[str, Code]:
-        """`set_topic` for many, pipelined; the code of each."""
-        requests = [SetData(paths.topic(name), encode_topic(znode)) for name, znode in topics.items()]
-        return {name: answer.code for name, answer in zip(topics, self.fenced(requests, fence), strict=True)}
 
     def delete_topic_tree(self, topic: str, fence: int) -> None:
         """Delete `/brokers/topics/T` with all its partitions: states, partitions, their parent, the topic."""
@@ -191,12 +185,6 @@ class TopicZnodes(ZnodeAccess):
         found = self.read(paths.REASSIGN_PARTITIONS)
         return {} if found is None else decode_reassignment(found[0])
 
-    def set_reassign_partitions(self, partitions: Mapping[TopicPartition, Sequence[int]], fence: int) -> None:
-        """Replace `/admin/reassign_partitions`, creating it if it is missing."""
-        data = encode_reassignment(partitions)
-        if not self._checked_write(SetData(paths.REASSIGN_PARTITIONS, data), fence, Code.NO_NODE).ok:
-            self._checked_write(Create(paths.REASSIGN_PARTITIONS, data), fence)
-
     def remove_reassignments(self, unwanted: Callable[[TopicPartition, tuple[int, ...]], bool], fence: int) -> bool:
         """Take entries out of `/admin/reassign_partitions`, keeping those written meanwhile.
 
@@ -216,16 +204,10 @@ class TopicZnodes(ZnodeAccess):
                 return code is Code.NO_NODE or not left
         raise ZkError(Code.BAD_VERSION, path)
 
-    def delete_reassign_partitions(self, fence: int) -> None:
-        self.fenced([Delete(paths.REASSIGN_PARTITIONS)], fence)
-
     def preferred_election(self) -> list[TopicPartition]:
         """Partitions in `/admin/preferred_replica_election`; empty if there is none."""
         found = self.read(paths.PREFERRED_ELECTION)
         return [] if found is None else decode_partitions(found[0])
-
-    def create_preferred_election(self, partitions: Sequence[TopicPartition]) -> None:
-        self.create_recursive(paths.PREFERRED_ELECTION, encode_partitions(partitions))
 
     def delete_preferred_election(self, fence: int) -> None:
         self.fenced([Delete(paths.PREFERRED_ELECTION)], fence)

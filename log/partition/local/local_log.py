@@ -468,12 +468,6 @@ class LocalLog:
         self.update_log_end_offset(offset)
         return doomed
 
-    def truncate_fully_and_start_at(self, offset: int) -> list[LogSegment]:
-        """Drop everything and go on with one empty segment at `offset`; returns the segments that left the map."""
-        doomed = self.remove_all_files(f"full truncation to {offset}")
-        self.start_at(offset)
-        return doomed
-
     def remove_all_files(self, reason: str) -> list[LogSegment]:
         """The map keeps the segments for readers until `start_at`."""
         self.truncations += 1

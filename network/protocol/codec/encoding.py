@@ -1,7 +1,7 @@
 """Compiles the encoder of a (message, version): one Python function that appends pieces to a list.
 
 Fixed-size fields, and the length or count that follows them, are packed by one struct call. Records are appended as
-they are and marked, so that `Message.encode_parts` can pass them on without a copy. Values are not checked one by one:
+they are and marked, so that `gather` can pass them on without a copy. Values are not checked one by one:
 a wrong one makes Python raise, and `diagnosis` then finds it.
 """
 

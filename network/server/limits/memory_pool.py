@@ -24,10 +24,6 @@ class MemoryPool:
         self._subscribers: list[Callable[[], None]] = []
 
     @property
-    def capacity(self) -> int:
-        return self._capacity
-
-    @property
     def available(self) -> int:
         """Free bytes; below zero while overdrawn."""
         return self._available

@@ -32,7 +32,7 @@ from odradek.network.inputs.limits import load_toml
 from odradek.network.inputs.text_files import read_text
 
 SERVERS = "ODRADEK_BOOTSTRAP_SERVERS"
-# What it was called before; the plural is the one to use.
+# The Compose files of release 0.11.0 set this one.
 OLD_SERVERS = "ODRADEK_BOOTSTRAP_SERVER"
 PROFILE = "ODRADEK_PROFILE"
 FILE = "ODRADEK_PROFILES"
@@ -50,11 +50,6 @@ class Found(NamedTuple):
     command_config: Path | None = None
     profile: str | None = None
     output: str | None = None
-
-
-def bootstrap_server(profile: str | None, environment: Mapping[str, str] = os.environ) -> str:
-    """The addresses of `find`."""
-    return find(profile, environment).servers
 
 
 def find(profile: str | None, environment: Mapping[str, str] = os.environ, of_file: Found | None = None) -> Found:

@@ -7,7 +7,6 @@ import os
 import re
 import signal
 import sys
-from collections.abc import Iterator
 from itertools import combinations
 from typing import Any
 
@@ -27,16 +26,11 @@ from odradek.cli.records.undecodable import Lenient, lenient
 from odradek.cli.terminal.option_types import Milliseconds, Offset
 from odradek.cli.terminal.output import is_for_people, item_format, note, prefer, warn
 from odradek.cli.terminal.signals import Interrupts
-from odradek.client.batches import MAX_FETCH_VERSION, MAX_WAIT_MS, PARTITION_BYTES
 from odradek.client.errors import CommandError
 from odradek.client.groups.offsets import EARLIEST, LATEST
 from odradek.client.times import timestamp_ms
-from odradek.log.records.record import Record
-from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
-
-__all__ = ["EARLIEST", "LATEST", "MAX_FETCH_VERSION", "MAX_WAIT_MS", "PARTITION_BYTES", "Reader", "command"]
 
 _STARTS = ("from_beginning", "offset", "last", "since")
 _EXCLUSIVE = (
@@ -221,38 +215,3 @@ def _form(text: str | None, fields: Fields, **marks: object) -> Lenient:
         return parse_format(text, fields)
     written = item_format(is_decoded=bool(fields.decode_key or fields.decode_value))
     return lambda *record: written(fields.facts(*record) | marks).encode(errors="backslashreplace")
-
-
-class Reader:
-    """The records of one topic, for Python programs."""
-
-    def __init__(
-        self,
-        client: ClusterClient,
-        topic: str,
-        partition: int | None,
-        start: int,
-        read_committed: bool,
-        offset: int | None = None,
-    ) -> None:
-        """`start` is EARLIEST or LATEST, where no `offset` is given."""
-        wanted = Range(start, offset=offset, isolation_level=int(read_committed))
-        self._session = Session(client, SystemClock(), Subscription([topic], partition), wanted, warn)
-        self._session.start()
-        self._unread: Iterator[tuple[int, Record]] | None = None
-        self.at_end_of_batch = False
-
-    def records(self, timeout_ms: int | None) -> Iterator[tuple[int, Record]]:
-        """(partition, record) in order of each partition; ends when nothing came for ``timeout_ms``."""
-        self._session.idle_timeout_ms = timeout_ms
-        unread = self._unread = self._unread or self._read()  # a caller that stopped early continues where it was
-        while (found := next(unread, None)) is not None:
-            yield found
-        self._unread = None
-
-    def _read(self) -> Iterator[tuple[int, Record]]:
-        for fetched in self._session.fetch():
-            for batch in fetched.batches:
-                for record in fetched.records(batch):
-                    self.at_end_of_batch = record.offset == batch.last_offset
-                    yield fetched.partition.partition, record

@@ -11,13 +11,11 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from functools import cached_property, partial
 from pathlib import Path
-from typing import BinaryIO
 
 import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.records.produce_input import (
-    MAX_LINE_BYTES,
     BadLine,
     Encode,
     Headers,
@@ -29,7 +27,7 @@ from odradek.cli.records.produce_input import (
     parse_json,
 )
 from odradek.cli.records.schema_options import encoders, encoding_options
-from odradek.cli.records.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
+from odradek.cli.records.sender import Sender
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import is_for_people, say, warn
 from odradek.cli.terminal.signals import Interrupts
@@ -42,15 +40,9 @@ from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
-__all__ = [
-    "CODECS", "CREATION_TIMEOUT_MS", "MAX_BATCH_BYTES", "MAX_LINE_BYTES", "Sender", "command", "lines", "murmur2",
-    "partitions_of",
-]  # fmt: skip
-
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 _SIGNAL_CHECK_MS = 100
 
-Line = tuple[bytes | None, bytes | None]
 
 _UNITS = (("seconds", 10**8, 10**11), ("microseconds", 10**14, 10**17), ("nanoseconds", 10**17, 2**63))
 """Each range begins in 1973 in its own unit. In milliseconds, it ends before 1974 or begins after the year 5000."""
@@ -345,19 +337,6 @@ def _progress(path: Path, size: int) -> Iterator[Callable[[int], None]]:
 
     with ByteProgress(escape(ascii(path.name)[1:-1]), size) as bar:
         yield bar.show
-
-
-def lines(source: BinaryIO, separator: bytes | None, null_marker: bytes | None) -> Iterator[Line]:
-    """Keys and values of the lines. Raises CommandError naming the line that has no separator or is too long."""
-    reader, parse, number = LineReader(source), TextFormat(separator, null_marker).parse, 1
-    try:
-        while not reader.is_finished:
-            for line in reader.read():
-                if (record := parse(line)) is not None:
-                    yield record[0], record[1]
-                number += 1
-    except BadLine as error:
-        raise CommandError(f"line {number} {error}") from None
 
 
 class _TimestampCheck:

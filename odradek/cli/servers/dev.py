@@ -6,7 +6,6 @@ import contextlib
 import os
 import secrets
 import sys
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -250,13 +249,6 @@ def _bind_registry(
     return sockets
 
 
-def console_ports(brokers: int, port: int, settings: Mapping[str, str]) -> list[int]:
-    """Ports for `Plan.console_ports` that are free now. `bind_consoles` also keeps other processes from taking them."""
-    with contextlib.ExitStack() as stack:
-        sockets = bind_consoles([port + n for n in range(brokers)], settings, FIRST_PORT if port else None)
-        return [stack.enter_context(each).getsockname()[1] for each in sockets]
-
-
 def _settings(overrides: tuple[str, ...]) -> dict[str, str]:
     settings = {}
     for item in overrides:
@@ -285,12 +277,6 @@ def _more(supervisor: Supervisor, *, shows_console: bool, shows_password: bool, 
     from odradek.dev.security.client_texts import client_texts
 
     return console + client_texts(supervisor.security, supervisor.cluster.bootstrap, shows_password=shows_password)
-
-
-def run(plan: Plan, temporary: str) -> None:
-    """Start, say so, look after it until the stop, stop everything in order. Raises CommandError."""
-    with contextlib.ExitStack() as notes:
-        _run(plan, temporary, notes, None)
 
 
 def _run(

@@ -250,13 +250,12 @@ class DevCluster:
         *,
         log_level: str = "INFO",
         security: DevSecurity | None = None,
-        console_ports: Sequence[int] = (),
         consoles: Sequence[socket.socket] = (),
         containers: ContainerListeners | None = None,
         faults: Path | None = None,
     ) -> None:
-        """Each broker serves HTTP on its port in `console_ports` or its socket in `consoles`, if either is given."""
-        console_ports = [each.getsockname()[1] for each in consoles] or console_ports
+        """Each broker serves HTTP on its socket in `consoles`, if there are any."""
+        console_ports = [each.getsockname()[1] for each in consoles]
         self._clock = clock
         self._wrap = security.wrapper(security.brokers_user, clock) if security else None
         merged = {**small_cluster_settings(len(ports)), **_ONE_MACHINE, "odradek.initial.features": "kafka4"}

@@ -17,7 +17,7 @@ from odradek.spark_jobs.records.columns import HEADERS_TYPE
 from odradek.spark_jobs.records.decoder import Decoder
 from odradek.spark_jobs.records.encode_loop import hash_keys
 from odradek.spark_jobs.records.encoder import Columns, Headers, Slices, encode_batches
-from odradek.spark_jobs.schemas.framing import FrameError, message_path, take_apart
+from odradek.spark_jobs.schemas.framing import FrameError, frames_of, message_path
 from tests.fuzz.parsers import stored
 
 END = 2**40
@@ -108,11 +108,11 @@ def frame(draw):
 
 
 def read_frame(data):
-    framed = take_apart(pa.array([b"before", data, None])[1:])
+    framed = frames_of(pa.array([b"before", data, None])[1:])
     if framed.errors:
         raise FrameError(framed.errors[0])
-    path, at = message_path(framed.payloads[0])
-    return *framed.groups, path, framed.payloads[0][at:]
+    path, at = message_path(framed.payload(0))
+    return *framed.groups, path, framed.payload(0)[at:]
 
 
 def confluent_frame(data):

@@ -15,6 +15,9 @@ from tests.simulation.real.client import Client
 from tests.simulation.real.history import History
 from tests.simulation.real.scripted_site import TP
 from tests.simulation.zookeeper import ModelSession
+from tests.support.znodes import (
+    request_preferred_election,
+)
 
 BROKERS = (1, 2, 3, 4)
 
@@ -87,5 +90,5 @@ class PlannedSite(MachineSite):
 
     def order_by_znode(self):
         zk = ZkClient(ModelSession(self.cluster.zookeeper))
-        zk.create_preferred_election([TP])
+        request_preferred_election(zk, [TP])
         zk.close()

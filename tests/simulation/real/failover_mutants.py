@@ -244,7 +244,7 @@ def a_shrink_holds_although_it_was_refused(patch):
 def the_high_watermark_waits_for_nobody(patch):
     def advance(self):
         log = self.leader_log()
-        return log is not None and log.maybe_increment_high_watermark(log.log_end_offset_metadata) is not None
+        return log is not None and log.maybe_increment_high_watermark(log.local.end) is not None
 
     patch.setattr(Partition, "maybe_advance_high_watermark", advance)
 

@@ -21,7 +21,7 @@ from tests.support.compose import DOCKER, services
         ("kafka-topics --describe --topics-with-overrides", ["--topics-with-overrides", "odradek topics describe"]),
         ("kafka-topics --alter --topic t --config a=b", ["--config is not supported", "odradek topics alter"]),
         ("kafka-topics --create --topic a --topic b", ["--topic can be given only once"]),
-        ("kafka-topics --list --config missing.properties", ["--command-config", "does not exist"]),
+        ("kafka-topics --list --command-config missing.properties", ["--command-config", "does not exist"]),
         ("kafka-topics --create orders", ["'orders' is not the value of any flag"]),
         ("kafka-console-producer --topic t --bogus=secret", ["--bogus is not supported", "odradek produce"]),
         ("kafka-console-producer --topic t --property parse.headers=true", ["parse.headers", "--header"]),

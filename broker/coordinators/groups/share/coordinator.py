@@ -71,7 +71,6 @@ class ShareGroupCoordinator:
         self._directory = ShareDirectory(owned, writer)
         self._topics = topics
         self._timers = MemberTimers(purgatory)
-        self._scheduler = scheduler
         self._clock = clock
         self._meters = meters
         self._services = services

@@ -15,6 +15,9 @@ from odradek.controller.zk.ops import Delete
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import FeatureZnode
 from odradek.timer.clock import SystemClock
+from tests.support.znodes import (
+    write_feature,
+)
 
 WAIT_MS = 60_000
 NONE = FeatureZnode(2, True, {})
@@ -45,35 +48,35 @@ def watched(chroot: str) -> Iterator[Watched]:
 def test_it_follows_a_znode_that_comes_after_it(watched: Watched) -> None:
     watched.listener.start()
     assert watched.published == [Features()]
-    watched.zk.write_feature(NONE)
+    write_feature(watched.zk, NONE)
     watched.listener.await_epoch(0, WAIT_MS)
-    watched.listener.await_epoch(watched.zk.write_feature(NONE), WAIT_MS)
+    watched.listener.await_epoch(write_feature(watched.zk, NONE), WAIT_MS)
     assert watched.published[-1] == Features(1, {})
     with pytest.raises(TimeoutError):
         watched.listener.await_epoch(2, 10)
 
 
 def test_disabled_and_unreadable_are_no_features(watched: Watched) -> None:
-    watched.zk.write_feature(FeatureZnode(2, False, {}))
+    write_feature(watched.zk, FeatureZnode(2, False, {}))
     watched.listener.start()
     assert watched.published == [Features()]
-    watched.zk.write_feature(NONE)
+    write_feature(watched.zk, NONE)
     watched.listener.await_epoch(1, WAIT_MS)
     watched.zk.session.submit([Delete(paths.FEATURE)])
     watched.zk.create_recursive(paths.FEATURE, b"not json")
-    watched.zk.write_feature(NONE)
+    write_feature(watched.zk, NONE)
     watched.listener.await_epoch(1, WAIT_MS)
     assert not watched.halted.is_set()
 
 
 def test_a_broker_does_not_start_with_features_it_lacks(watched: Watched) -> None:
-    watched.zk.write_feature(FINALIZED)
+    write_feature(watched.zk, FINALIZED)
     with pytest.raises(IncompatibleFeaturesError, match="later"):
         watched.listener.start()
 
 
 def test_a_broker_does_not_go_on_with_features_it_lacks(watched: Watched) -> None:
     watched.listener.start()
-    watched.zk.write_feature(FINALIZED)
+    write_feature(watched.zk, FINALIZED)
     assert watched.halted.wait(WAIT_MS / 1000)
     assert watched.published == [Features()]

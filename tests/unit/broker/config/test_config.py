@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys.broker import BROKER_KEYS
 from odradek.broker.config.keys.definition import ConfigError, parse_value
 from odradek.broker.config.keys.topic import TOPIC_KEYS
@@ -197,4 +197,4 @@ def test_a_file_that_is_no_text_is_named(tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_bytes(b"broker.rack=caf\0\0\n")
     with pytest.raises(ConfigError, match=r"server\.properties: the file contains NUL bytes"):
-        KafkaConfig.from_file(file)
+        KafkaConfig(read_properties(file))

@@ -173,7 +173,7 @@ class IsrChanges:
         self.channel = ControllerChannel(
             "to-controller", cache, "PLAINTEXT", loops.clock, controller.connect, workers=loops.workers
         )
-        self.manager = AlterPartitionManager(1, lambda: 7, lambda topic_id: "t", self.channel, self.scheduler)
+        self.manager = AlterPartitionManager(1, lambda: 7, self.channel, self.scheduler)
         self.answers: list[LeaderAndIsr | ErrorCode] = []
 
     def propose(self, *isr: int, partition: int = 0) -> None:

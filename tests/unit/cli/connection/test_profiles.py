@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from odradek.cli.connection.client import bootstrap_option, command_security
-from odradek.cli.connection.profiles import Found, bootstrap_server, find
+from odradek.cli.connection.profiles import Found, find
 from odradek.cli.terminal.output import say
 from odradek.client.errors import CommandError
 from odradek.dev.discovery.running import RunningCluster, noted
@@ -30,22 +30,22 @@ def test_the_first_that_says_something_counts(tmp_path: Path, capsys: pytest.Cap
     file.write_text(TEXT)
     here = {"XDG_CONFIG_HOME": str(tmp_path)}
     servers, profile = {"ODRADEK_BOOTSTRAP_SERVERS": "servers:3"}, {"ODRADEK_PROFILE": "two"}
-    assert bootstrap_server("two", {**here, **servers}) == "two:2"
-    assert bootstrap_server(None, {**here, **servers, **profile}) == "servers:3"
-    assert bootstrap_server(None, {**here, "ODRADEK_BOOTSTRAP_SERVER": "old:4", **profile}) == "old:4"
-    assert bootstrap_server(None, {**here, **profile}) == "two:2"
-    assert bootstrap_server(None, here) == "one:1"
+    assert find("two", {**here, **servers}).servers == "two:2"
+    assert find(None, {**here, **servers, **profile}).servers == "servers:3"
+    assert find(None, {**here, "ODRADEK_BOOTSTRAP_SERVER": "old:4", **profile}).servers == "old:4"
+    assert find(None, {**here, **profile}).servers == "two:2"
+    assert find(None, here).servers == "one:1"
     elsewhere = {"ODRADEK_PROFILES": str(file)}
-    assert bootstrap_server(None, elsewhere) == "one:1"
+    assert find(None, elsewhere).servers == "one:1"
     capsys.readouterr()
-    assert bootstrap_server("two", here) == "two:2"
+    assert find("two", here).servers == "two:2"
     assert capsys.readouterr().err == "odradek: using profile two at two:2\n"
 
 
 def test_the_running_cluster_comes_last(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     nowhere = {"XDG_CONFIG_HOME": str(tmp_path / "no")}
     with noted(RunningCluster(1, "dev:1", "zookeeper:1")):
-        assert bootstrap_server(None, nowhere) == "dev:1"
+        assert find(None, nowhere).servers == "dev:1"
     assert "using the cluster of `odradek dev` at dev:1" in capsys.readouterr().err
 
 
@@ -80,7 +80,7 @@ def test_what_is_wrong_with_a_profile(tmp_path: Path, text: str | None, problem:
     if text is not None:
         file.write_text(text)
     with pytest.raises(CommandError) as error:
-        bootstrap_server("three", {"ODRADEK_PROFILES": str(file)})
+        find("three", {"ODRADEK_PROFILES": str(file)})
     assert problem in str(error.value)
     assert error.value.exit_code == 2
 

@@ -1,7 +1,5 @@
 """Variables and mounted files become the broker's configuration."""
 
-import runpy
-
 import pytest
 import yaml
 
@@ -48,7 +46,6 @@ REPLICAS = "offsets.topic.replication.factor"
 )
 def test_the_key_of_a_variable(variable, key):
     assert key_of(variable) == key
-    assert runpy.run_path(str(ROOT / "docker" / "entrypoint.py"))["key_of"](variable) == key
 
 
 def test_no_variables_give_one_broker_on_the_embedded_zookeeper(container):

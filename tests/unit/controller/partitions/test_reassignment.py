@@ -33,6 +33,9 @@ from odradek.network.protocol.messages.list_partition_reassignments import (
 )
 from odradek.network.protocol.messages.stop_replica import StopReplicaRequest
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest
+from tests.support.znodes import (
+    request_preferred_election,
+)
 from tests.unit.controller.harness import Harness, stopped, tp
 from tests.unit.controller.test_controller import alter
 
@@ -447,7 +450,7 @@ def test_preferred_election_by_znode(five: Harness) -> None:
     assert five.leader_isr(tp("t-1"))[0] == 1
     # And once more: the znode is watched again.
     alter(five, tp("t-1"), 1, [1, 2])
-    five.zk.create_preferred_election([tp("t-1")])
+    request_preferred_election(five.zk, [tp("t-1")])
     five.run_until(lambda: five.context.leadership[tp("t-1")].leader == 2, "election")
 
 

@@ -23,6 +23,11 @@ from odradek.controller.zk.znodes.payloads import ReplicaAssignment, TopicZnode
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.chance import SeededChance, SystemChance
 from odradek.timer.clock import SystemClock
+from tests.support.znodes import (
+    config_change,
+    config_change_names,
+    create_config_change,
+)
 
 CHANCE = SystemChance()
 BROKERS: dict[int, str | None] = {1: None, 2: None, 3: None}
@@ -45,7 +50,7 @@ def test_create_topic(admin: AdminZkClient, zk: ZkClient) -> None:
     topic_id = admin.create_topic("t", {0: [1, 2], 1: [2, 1]}, {"retention.ms": "5"})
     assert zk.topic("t") == TopicZnode(topic_id, {0: ReplicaAssignment((1, 2)), 1: ReplicaAssignment((2, 1))})
     assert zk.topic_config("t") == {"retention.ms": "5"}
-    assert zk.config_change_names() == []
+    assert config_change_names(zk) == []
     assert code_of(lambda: admin.create_topic("t", {0: [1]})) is ErrorCode.TOPIC_ALREADY_EXISTS
     assert admin.create_topic("empty-config", {0: [1]}) is not None
     assert zk.read("/config/topics/empty-config") is not None
@@ -143,7 +148,7 @@ def test_change_configs_notifies(admin: AdminZkClient, zk: ZkClient) -> None:
     admin.change_configs("topics/t", {"a": "1"})
     admin.change_configs("topics/t", {})
     admin.change_configs("brokers/<default>", {"b": "2"})
-    assert [zk.config_change(name) for name in zk.config_change_names()] == [
+    assert [config_change(zk, name) for name in config_change_names(zk)] == [
         "topics/t",
         "topics/t",
         "brokers/<default>",
@@ -186,7 +191,7 @@ class _Clock:
 def test_change_listener_applies_once_in_order_and_purges(zk: ZkClient, make_client: Callable[..., ZkClient]) -> None:
     other = make_client()
     zk.create_startup_paths()
-    other.create_config_change("topics/one")
+    create_config_change(other, "topics/one")
     seen: list[bytes] = []
 
     def process(data: bytes) -> None:
@@ -201,8 +206,8 @@ def test_change_listener_applies_once_in_order_and_purges(zk: ZkClient, make_cli
     listener.start(own_thread=False)
     assert [b"one" in data for data in seen] == [True]
     assert listener.step() is None
-    other.create_config_change("topics/two")
-    other.create_config_change("topics/three")
+    create_config_change(other, "topics/two")
+    create_config_change(other, "topics/three")
     for _ in range(500):
         listener.step()
         if len(seen) == 3:
@@ -210,7 +215,7 @@ def test_change_listener_applies_once_in_order_and_purges(zk: ZkClient, make_cli
         zk.exists("/")
     assert [b"two" in seen[1], b"three" in seen[2]] == [True, True]
     clock.now += 60_000
-    other.create_config_change("topics/four")
+    create_config_change(other, "topics/four")
     for _ in range(500):
         listener.step()
         if len(seen) == 4:
@@ -218,7 +223,7 @@ def test_change_listener_applies_once_in_order_and_purges(zk: ZkClient, make_cli
         zk.exists("/")
     assert len(seen) == 4
     listener.close()
-    assert zk.config_change_names() == []
+    assert config_change_names(zk) == []
 
 
 def test_a_change_whose_session_ends_while_it_is_applied_is_applied_in_the_next(
@@ -236,7 +241,7 @@ def test_a_change_whose_session_ends_while_it_is_applied_is_applied_in_the_next(
 
     listener = ChangeListener(zk, paths.CONFIG_CHANGES, paths.CONFIG_CHANGE_PREFIX, process, SystemClock())
     listener.start(own_thread=False)
-    make_client().create_config_change("users/alice")
+    create_config_change(make_client(), "users/alice")
     with pytest.raises(SessionExpiredError):
         listener.run()
     listener.run()
@@ -261,12 +266,12 @@ def test_change_listener_reads_each_notification_once(zk: ZkClient, make_client:
     zk.read_all = counted  # type: ignore[method-assign, assignment]
     listener = ChangeListener(zk, paths.CONFIG_CHANGES, paths.CONFIG_CHANGE_PREFIX, seen.append, SystemClock())
     for number in range(20):
-        other.create_config_change(f"topics/t{number}")
+        create_config_change(other, f"topics/t{number}")
         listener.run()
     assert [data.decode().partition("/")[2].rstrip('"}') for data in seen] == [f"t{number}" for number in range(20)]
     assert len(read) == len(set(read)) == 20
-    other.session.submit([Delete(f"{paths.CONFIG_CHANGES}/{name}") for name in other.config_change_names()[:10]])
-    other.create_config_change("topics/last")
+    other.session.submit([Delete(f"{paths.CONFIG_CHANGES}/{name}") for name in config_change_names(other)[:10]])
+    create_config_change(other, "topics/last")
     listener.run()
     assert (len(seen), len(read)) == (21, 21)
     listener.close()

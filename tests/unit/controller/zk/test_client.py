@@ -25,6 +25,11 @@ from odradek.controller.zk.znodes.payloads import (
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SystemChance
 from tests.support.paths import GOLDEN
+from tests.support.znodes import (
+    request_preferred_election,
+    request_reassignment,
+    write_feature,
+)
 
 pytestmark = pytest.mark.both_zookeepers
 
@@ -214,16 +219,21 @@ def test_notifications(zk: ZkClient, fence: int) -> None:
 def test_reassignment_and_election_znodes(zk: ZkClient, fence: int) -> None:
     partition = TopicPartition("t", 0)
     assert zk.reassign_partitions() == {}
-    zk.set_reassign_partitions({partition: [1, 2]}, fence)
-    zk.set_reassign_partitions({partition: [3]}, fence)
+    request_reassignment(zk, {partition: [1, 2]})
+    request_reassignment(zk, {partition: [3]})
     assert zk.reassign_partitions() == {partition: (3,)}
-    zk.delete_reassign_partitions(fence)
-    zk.delete_reassign_partitions(fence)
     assert zk.preferred_election() == []
-    zk.create_preferred_election([partition])
+    request_preferred_election(zk, [partition])
     assert zk.preferred_election() == [partition]
     zk.delete_preferred_election(fence)
     assert zk.preferred_election() == []
+
+
+def test_feature(zk: ZkClient) -> None:
+    assert zk.feature() is None
+    write_feature(zk, FeatureZnode(2, True))
+    write_feature(zk, FeatureZnode(2, False))
+    assert zk.feature() == (FeatureZnode(2, False), 1)
 
 
 def test_producer_id_blocks(zk: ZkClient) -> None:
@@ -237,13 +247,6 @@ def test_producer_id_blocks(zk: ZkClient) -> None:
     zk.session.submit([SetData(paths.PRODUCER_ID_BLOCK, b"")])
     with pytest.raises(PayloadError):
         zk.allocate_producer_id_block(1)
-
-
-def test_feature(zk: ZkClient) -> None:
-    assert zk.feature() is None
-    assert zk.write_feature(FeatureZnode(2, True)) == 0
-    assert zk.write_feature(FeatureZnode(2, False)) == 1
-    assert zk.feature() == (FeatureZnode(2, False), 1)
 
 
 def test_configs_need_a_controller(zk: ZkClient) -> None:

@@ -119,8 +119,6 @@ def test_end_offsets() -> None:
     assert cache.end_offset_for(3, 99) == (2, 20)
     assert cache.end_offset_for(5, 99) == (4, 30)
     assert _cache().end_offset_for(0, 99) == (-1, -1)
-    assert cache.previous_epoch(6) == 4
-    assert cache.previous_epoch(2) is None
 
 
 def test_truncation() -> None:

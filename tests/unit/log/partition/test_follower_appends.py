@@ -67,7 +67,10 @@ def test_a_follower_has_what_its_leader_has(tmp_path, seed):
                     append_unflushed(follower, data)
                 assert follower.log_end_offset == end
             else:
-                assert append_unflushed(follower, data).message_count == follower.log_end_offset - end
+                info = append_unflushed(follower, data)
+                assert (
+                    info.last_offset + 1 - info.first_offset if info.valid_bytes else 0
+                ) == follower.log_end_offset - end
         assert state(follower) == state(leader)
     assert state(follower)[3]
 

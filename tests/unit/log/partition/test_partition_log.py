@@ -49,7 +49,7 @@ def values(count: int, start: int = 0) -> list[bytes]:
 
 def test_offsets_are_given_and_read_back(log: PartitionLog) -> None:
     info = append(log, b"a", b"b", epoch=3)
-    assert (info.first_offset, info.last_offset, info.message_count) == (0, 1, 2)
+    assert (info.first_offset, info.last_offset) == (0, 1)
     assert append(log, b"c", epoch=3).first_offset == 2
     assert log.log_end_offset == 3
     assert contents(log) == [(0, b"a"), (1, b"b"), (2, b"c")]
@@ -156,7 +156,7 @@ def test_isolation_levels(log: PartitionLog) -> None:
     assert log.read(20, 100, FetchIsolation.HIGH_WATERMARK).records.size == 0
     assert log.update_high_watermark(1000) == 40
     assert [o for o, _ in contents(log, isolation=FetchIsolation.HIGH_WATERMARK)] == list(range(40))
-    assert log.high_watermark_metadata == log.log_end_offset_metadata
+    assert log.high_watermark_metadata == log.local.end
 
 
 def test_maybe_increment_high_watermark(log: PartitionLog) -> None:
@@ -217,7 +217,7 @@ def test_follower_copies_bytes(harness: Harness, log: PartitionLog, tmp_path: Pa
     with pytest.raises(UnexpectedAppendOffsetError) as error:
         append_unflushed(log, data)
     assert (error.value.first_offset, error.value.last_offset) == (0, 4)
-    assert append_unflushed(log, b"").message_count == 0
+    assert append_unflushed(log, b"").valid_bytes == 0
 
 
 def test_follower_refuses_offsets_out_of_order(harness: Harness, log: PartitionLog, tmp_path: Path) -> None:

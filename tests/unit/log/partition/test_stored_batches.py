@@ -20,7 +20,7 @@ from tests.unit.log.harness import Harness, batch
 def data(offset, producer, epoch=0, sequence=0, transactional=True):
     options = {"producer_id": producer, "producer_epoch": epoch, "base_sequence": sequence}
     built = batch(b"a", b"b", timestamp=offset, transactional=transactional, **options)
-    RecordBatch(built).set_base_offset(offset)
+    RecordBatch(built).assign(offset, -1)
     return built
 
 

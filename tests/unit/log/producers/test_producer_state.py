@@ -254,12 +254,14 @@ def test_stray_snapshots(producers: Producers, tmp_path: Path) -> None:
         producers.map_end_offset = offset
         producers.take_snapshot()
     producers.remove_stray_snapshots([0, 5, 8])
-    assert [producers.oldest_snapshot_offset, producers.latest_snapshot_offset] == [5, 9]
+    assert [int(each.stem) for each in sorted(tmp_path.iterdir())] == [5, 8, 9]
+    assert producers.latest_snapshot_offset == 9
     producers.remove_stray_snapshots([0, 5, 10])
-    assert [producers.oldest_snapshot_offset, producers.latest_snapshot_offset] == [5, 5]
-    marked = producers.mark_snapshot_for_deletion(5)
+    assert producers.latest_snapshot_offset == 5
+    assert producers.forget_snapshots([5]) == [5]
+    marked = producers.set_snapshot_aside(5)
     assert marked == str(tmp_path / "00000000000000000005.snapshot.deleted")
-    assert producers.mark_snapshot_for_deletion(5) is None
+    assert producers.forget_snapshots([5]) == []
     producers.delete_marked_snapshot(marked)
     assert list(tmp_path.iterdir()) == []
 

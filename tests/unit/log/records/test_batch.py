@@ -86,7 +86,7 @@ def test_golden_batches_and_records_match_the_dump_tool() -> None:
 def test_setters_keep_the_checksum_right() -> None:
     batch = RecordBatch(build_batch([Record(5, 1000, b"k", b"v"), Record(6, 2000)]))
     crc = batch.crc
-    batch.set_last_offset(100)
+    batch.assign(99, 3)
     batch.set_partition_leader_epoch(7)
     assert (batch.base_offset, batch.last_offset, batch.crc) == (99, 100, crc)
     assert batch.is_valid()
@@ -100,7 +100,7 @@ def test_setters_keep_the_checksum_right() -> None:
 
 def test_setters_refuse_read_only_bytes() -> None:
     with pytest.raises(TypeError):
-        RecordBatch(DATA).set_base_offset(1)
+        RecordBatch(DATA).assign(1, 0)
 
 
 def test_an_incomplete_last_batch_ends_the_iteration() -> None:

@@ -6,8 +6,8 @@ import shutil
 
 import pytest
 
-from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.cli.records.produce import lines
+from odradek.broker.config.kafka_config import KafkaConfig, read_properties
+from odradek.cli.records.produce_input import LineReader, TextFormat
 from odradek.cli.replicas.reassignment_files import read_reassignment, read_topics
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
@@ -58,13 +58,16 @@ def test_a_file_without_an_end_is_refused(monkeypatch):
 
 @pytest.mark.parametrize("form", ["bom", "latin1", "utf16"])
 def test_server_properties(form):
-    config = KafkaConfig.from_file(INPUTS / f"{form}-server.properties")
+    config = KafkaConfig(read_properties(INPUTS / f"{form}-server.properties"))
     assert (config.broker_id, config.rack, config.log_dirs) == (7, "east", ["data"])
     assert config["compression.type"] == "gzip"
 
 
 def test_the_first_key_of_a_file_with_a_mark():
-    assert KafkaConfig.from_file(INPUTS / "bom-zk-first-server.properties")["zookeeper.connect"] == "127.0.0.1:36523"
+    assert (
+        KafkaConfig(read_properties(INPUTS / "bom-zk-first-server.properties"))["zookeeper.connect"]
+        == "127.0.0.1:36523"
+    )
     assert security_options(INPUTS / "bom-ssl-client.properties") == {"kafka.security.protocol": "SSL"}
 
 
@@ -83,7 +86,10 @@ def test_a_folder_of_schemas(tmp_path):
 
 
 def records(data, separator=b":"):
-    return list(lines(io.BytesIO(data), separator, None))
+    reader, parse, lines = LineReader(io.BytesIO(data)), TextFormat(separator, None).parse, []
+    while not reader.is_finished:
+        lines += reader.read()
+    return [record[:2] for record in map(parse, lines) if record is not None]
 
 
 def test_lines_to_produce():

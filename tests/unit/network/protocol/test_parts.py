@@ -79,10 +79,10 @@ def test_small_buffers_are_joined() -> None:
 def test_sequences_of_buffers_and_ranges() -> None:
     pieces = [Range(b"one"), b"two", Range(b"three")]
     message = response(pieces, [], (b"four",))
-    parts = message.encode_parts(17)
+    parts = encode_response_parts(RequestHeader(1, 17, 0), message)
     assert [part for part in parts if isinstance(part, Range)] == [pieces[0], pieces[2]]
-    assert flat(parts) == message.encode(17)
-    decoded = FetchResponse.decode(flat(parts), 17)
+    assert flat(parts)[9:] == message.encode(17)
+    decoded = FetchResponse.decode(flat(parts)[9:], 17)
     assert [bytes(as_buffer(each.records)) for each in decoded.responses[0].partitions] == [
         b"onetwothree",
         b"",

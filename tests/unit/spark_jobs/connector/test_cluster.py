@@ -20,6 +20,7 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsTopicResponse,
 )
 from odradek.spark_jobs.connector import cluster as subject
+from odradek.spark_jobs.options.connection import ClientSettings
 from odradek.spark_jobs.options.read import LATEST
 from odradek.timer.clock import ManualClock
 from tests.unit.spark_jobs.made_up import PassingClock, read_options
@@ -117,7 +118,7 @@ def test_a_partition_without_leader_is_waited_for_and_followed(client: Client) -
     with pytest.raises(ApiError) as caught:
         metadata(clock).offsets({B: LATEST})
     assert caught.value.code is ErrorCode.LEADER_NOT_AVAILABLE
-    assert clock.monotonic_ms() == subject.OFFSETS_TIMEOUT_MS
+    assert clock.monotonic_ms() == ClientSettings().lookup_timeout_ms
 
 
 def test_an_error_that_stays_has_the_tries_of_the_option(client: Client) -> None:

@@ -21,7 +21,7 @@ from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF, FolderRegistry
 from odradek.spark_jobs.schemas import decoding
 from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
 from odradek.spark_jobs.schemas.decoding import Decode, make_decoder
-from odradek.spark_jobs.schemas.framing import FrameError, message_path, take_apart
+from odradek.spark_jobs.schemas.framing import FrameError, frames_of, message_path
 from odradek.spark_jobs.schemas.protobuf import decoder as protobuf
 from tests.support.avro_schemas import doubling
 
@@ -45,9 +45,9 @@ def test_frames_of_a_slice() -> None:
     column = pa.array(
         [b"x" * 9, framed(7, b"a"), None, b"\0\0\0\0", framed(2**31 + 1, b""), framed(7, b"bc"), b"\1" * 5]
     )
-    found = take_apart(column[1:])
+    found = frames_of(column[1:])
     assert {number: rows.tolist() for number, rows in found.groups.items()} == {7: [0, 4], 2**31 + 1: [3]}
-    assert found.payloads == [b"a", None, None, b"", b"bc", None]
+    assert [found.payload(row) for row in (0, 3, 4)] == [b"a", b"", b"bc"]
     assert found.errors == {
         2: "the value has 4 bytes; the schema registry wire format needs at least 5",
         5: "the value begins with byte 1; the schema registry wire format begins with 0",
@@ -56,7 +56,7 @@ def test_frames_of_a_slice() -> None:
 
 @pytest.mark.parametrize("column", [[], [None], [b""], [None, b""]])
 def test_frames_of_next_to_nothing(column: list[bytes | None]) -> None:
-    found = take_apart(pa.array(column, pa.binary()))
+    found = frames_of(pa.array(column, pa.binary()))
     assert found.groups == {}
     assert sorted(found.errors) == [row for row, value in enumerate(column) if value is not None]
 

@@ -86,7 +86,7 @@ def begin(broker, tp, epoch=0):
 
 def replicate(broker, tp):
     partition = broker.partition(*tp)
-    end = partition.log.log_end_offset_metadata
+    end = partition.log.local.end
     update_follower(partition, partition.remote_replicas[2], end, 0, 0, end.message_offset, -1)
 
 

@@ -19,7 +19,7 @@ class Leader:
 
     def __init__(self, version):
         self.version, self.requests, self.answers = version, [], []
-        self.manager = AlterPartitionManager(1, lambda: 7, {NEW: "t"}.get, self, ManualScheduler(ManualClock()))
+        self.manager = AlterPartitionManager(1, lambda: 7, self, ManualScheduler(ManualClock()))
 
     def send(self, api, build, callback, max_version=None):
         self.requests.append((build(self.version), callback))

@@ -38,6 +38,9 @@ from odradek.controller.zk.session import (
 )
 from odradek.controller.zk.znodes import paths
 from odradek.timer.clock import SystemClock
+from tests.support.znodes import (
+    create_config_change,
+)
 
 pytestmark = pytest.mark.both_zookeepers
 
@@ -418,7 +421,7 @@ def test_a_listener_reads_again_after_an_unexpected_error(zk: ZkClient, make_cli
         return children(path, **options)
 
     zk.children = list_once_in_vain  # type: ignore[method-assign, assignment]
-    make_client().create_config_change("topics/two")
+    create_config_change(make_client(), "topics/two")
     assert seen_two.wait(60), "the notification whose read failed was never read again"
     assert failures == []
     listener.close()

@@ -19,6 +19,10 @@ from odradek.network.sasl.scram_credential import MECHANISMS
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from tests.simulation.zookeeper import ModelSession, ZooKeeperModel
+from tests.support.znodes import (
+    config_change_names,
+    request_reassignment,
+)
 
 BROKERS = {1: None, 2: None}
 ENTITIES = ["topics/t", "brokers/1", "users/alice", "users/alice/clients/app", "groups/g"]
@@ -113,7 +117,7 @@ def test_a_change_whose_answer_is_lost_is_made_and_announced_once(zk, admin, ent
     assert zk.config(entity) == {"n": "xx"}
     edit(admin, entity, lambda stored: stored.pop("n") and stored)
     assert zk.config(entity) == {}
-    assert len(zk.config_change_names() + zk.children("/config/group_changes")) == 3
+    assert len(config_change_names(zk) + zk.children("/config/group_changes")) == 3
 
 
 def test_removing_the_last_quota_of_a_user_keeps_a_new_credential(zk, admin):
@@ -156,8 +160,8 @@ def test_a_deposed_controller_writes_no_features(zk):
 @pytest.mark.parametrize("others", [{}, {TopicPartition("other", 0): (2,)}])
 def test_a_finished_reassignment_takes_no_new_request_with_it(zk, others):
     done, new, (_, fence) = TopicPartition("t", 0), TopicPartition("t", 1), zk.controller_epoch()
-    zk.set_reassign_partitions({done: [1], **others}, fence)
-    zk.session.before_write = partial(zk.set_reassign_partitions, {done: [1], new: [2], **others}, fence)
+    request_reassignment(zk, {done: [1], **others})
+    zk.session.before_write = partial(request_reassignment, zk, {done: [1], new: [2], **others})
     assert not zk.remove_reassignments(lambda partition, _: partition == done, fence)
     assert zk.reassign_partitions() == {new: (2,), **others}
 
