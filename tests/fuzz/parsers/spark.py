@@ -12,12 +12,13 @@ from kafka.record import MemoryRecords
 
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, control_type_of, iter_records
+from odradek.schemas.framing import FrameError, message_path
 from odradek.schemas.identity import Guid
 from odradek.spark_jobs.records.columns import HEADERS_TYPE
 from odradek.spark_jobs.records.decoder import Decoder
 from odradek.spark_jobs.records.encode_loop import hash_keys
 from odradek.spark_jobs.records.encoder import Columns, Headers, Slices, encode_batches
-from odradek.spark_jobs.schemas.framing import FrameError, frames_of, message_path
+from odradek.spark_jobs.schemas.framing import frames_of
 from tests.fuzz.parsers import stored
 
 END = 2**40

@@ -17,8 +17,8 @@ from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError
 from odradek.network.sasl.oauthbearer import parse_initial
 from odradek.network.tls.certificates import CertificateError, distinguished_name
 from odradek.network.tls.stores import JksError
+from odradek.schemas.framing import FrameError
 from odradek.spark_jobs.records.decoder import CorruptBatchError
-from odradek.spark_jobs.schemas.framing import FrameError
 from tests.fuzz.parsers import console, spark, stored, telemetry, texts, tls, wire
 from tests.fuzz.parsers.harness import Target
 from tests.fuzz.parsers.state_targets import STATE_TARGETS

@@ -10,7 +10,6 @@ from odradek.broker.coordinators.groups.group_offsets import (
     CommittedOffset,
     GroupOffsets,
     OffsetAndMetadata,
-    OffsetWithTopicId,
 )
 from odradek.broker.coordinators.groups.records.commit_series import CommitSeries, SeriesOffsets
 from odradek.broker.coordinators.groups.records.offset_batches import offsets_batch
@@ -203,7 +202,7 @@ def test_the_decisions_stay_within_their_memory(broker, monkeypatch, group, coun
     tracemalloc.start()
     try:
         while kept._cost < 2 * limit:
-            offsets = {TopicPartition("a", n): OffsetWithTopicId(1, 1, "", 1, None, b"i" * 16) for n in range(count)}
+            offsets = {TopicPartition("a", n): OffsetAndMetadata(1, 1, "", 1, None, b"i" * 16) for n in range(count)}
             parsed = parse_commit(request)
             decision = decisions.Decision(request, parsed, 0, offsets, (parsed.response, {}, []))
             decision.series.batch(group, SeriesOffsets(decision.series, range(count), 0), 4, 0, 0)
@@ -220,7 +219,7 @@ def test_the_decisions_stay_within_their_memory(broker, monkeypatch, group, coun
 def test_a_kept_batch_equals_a_new_one(count):
     random = Random(count)
     first = {
-        TopicPartition(random.choice(("a", "b" * 200)), index): OffsetWithTopicId(
+        TopicPartition(random.choice(("a", "b" * 200)), index): OffsetAndMetadata(
             0, random.randrange(-1, 9), random.choice(("", "", "é", "n" * 130)), 0, None,
             random.choice((b"\xff" * 16, bytes(16))),
         )
@@ -243,7 +242,7 @@ def test_offsets_that_are_noted_whole_equal_those_that_are_entered(seed):
     partitions = [TopicPartition("a", index) for index in range(6)]
 
     def a_series():
-        value = OffsetWithTopicId(0, random.randrange(9), "", 0, None, b"i" * 16)
+        value = OffsetAndMetadata(0, random.randrange(9), "", 0, None, b"i" * 16)
         return CommitSeries(dict.fromkeys(random.sample(partitions, random.randint(1, 3)), value))
 
     series, were_noted = [a_series() for _ in range(3)], 0
