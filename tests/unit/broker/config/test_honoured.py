@@ -23,13 +23,8 @@ BASE = {"zookeeper.connect": "127.0.0.1:1", "broker.id": "1"}
 ROOT = Path(__file__).resolve().parents[4]
 PRODUCT = ("broker", "controller", "log", "network", "timer", "odradek/processes")
 ABOUT_KEYS = {
-    "broker_keys.py",
-    "topic_keys.py",
-    "group_keys.py",
-    "share_group_keys.py",
-    "honoured.py",
-    "dynamic.py",
-    "cross_checks.py",
+    ROOT / "broker" / "config" / f"{name}.py"
+    for name in ("keys/broker", "keys/topic", "keys/share_group", "group_config", "honoured", "cross_checks")
 }
 """Files that name keys without doing what they promise."""
 PROMISES_OF_CHECKS = {"broker.id.generation.enable", "process.roles"}
@@ -77,10 +72,11 @@ class Reads(ast.NodeVisitor):
 
 @pytest.fixture(scope="module")
 def reads() -> Reads:
+    assert all(path.exists() for path in ABOUT_KEYS)
     found = Reads()
     for package in PRODUCT:
         for path in (ROOT / package).rglob("*.py"):
-            if path.name not in ABOUT_KEYS and path.parent.name != "documentation":
+            if path not in ABOUT_KEYS and path.parent.name != "documentation":
                 found.visit(ast.parse(path.read_text(encoding="utf-8")))
     return found
 
