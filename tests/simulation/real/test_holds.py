@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.coordinators.groups.metadata_manager import loader
+from odradek.broker.coordinators.groups import loader
 from odradek.broker.requests import hold_purgatory
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.api import API
