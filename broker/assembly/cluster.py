@@ -25,8 +25,7 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.gates.isolation import end_waits
 from odradek.broker.requests.registry import handlers_for
-from odradek.controller.channel import manager
-from odradek.controller.channel.manager import ChannelManager
+from odradek.controller.channel.manager import ChannelManager, connector
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
 from odradek.controller.feature_levels import FEATURES, KAFKA4, TIERED_STORAGE
@@ -97,7 +96,7 @@ def make_controller(
 ) -> Controller:
     """The caller starts and stops the controller."""
     config, clock = context.config, context.clock
-    connect = manager.connector(settings, clock, context.peer_security.to_controller)
+    connect = connector(settings, clock, context.peer_security.to_controller)
     timeout_ms = config["zookeeper.connection.timeout.ms"] or config["zookeeper.session.timeout.ms"]
     return Controller(
         info,

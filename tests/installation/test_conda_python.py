@@ -10,7 +10,8 @@ from tests.support.paths import ROOT
 from tests.support.prerequisites import require
 
 TOOLS = ["pytest", "pytest-timeout", "hypothesis"]
-NOT_ABOUT_FILES = ["records", "test_codec_paths.py", "test_other_builders.py"]  # and they need more packages
+NOT_ABOUT_FILES = ["records", "cleaner/test_codec_paths.py", "partition/test_down_conversion.py"]
+"""They also need more packages."""
 
 
 @pytest.mark.long

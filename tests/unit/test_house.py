@@ -88,7 +88,7 @@ SOURCES = {
     "odradek/cli/remote/recovery.py": 1,  # the names of the pages of a rebuilt manifest
     "odradek/dev/children/child.py": 1,  # free ports
     "odradek/dev/faults/chaos.py": 1,
-    "controller/zk/embedded/service.py": 1,
+    "controller/zk/embedded/__main__.py": 1,
     "controller/zk/kazoo/connection.py": 1,  # the order of the servers
     "spark_jobs/connector/writing/sink.py": 1,  # an executor's task
     "spark_jobs/driver/checkpoint.py": 1,  # the id of a query

@@ -293,7 +293,7 @@ class LocalLog:
     ) -> FetchDataInfo:
         """Read below `limit` from `start_offset` on, within one segment, and not into the damage at offset `stop`.
 
-        Raises `OffsetOutOfRangeError`, and `CorruptRecordError` for a failure of the checks in `_read_checks.py`.
+        Raises `OffsetOutOfRangeError`, and `CorruptRecordError` for a failure of the checks in `read_checks.py`.
         Unless it `may_wait`, it returns `MUST_WAIT` instead of making them.
         """
         end = self.end
@@ -457,7 +457,7 @@ class LocalLog:
             self.recovery_point = offset
             self.last_flushed_ms = self.env.clock.wall_ms()
 
-    # ---- cutting and deleting. `_cuts.py` has the order of these steps, and the syncs between them.
+    # ---- cutting and deleting. `log/deletion/cuts.py` has the order of these steps, and the syncs between them.
 
     def truncate_to(self, offset: int) -> list[LogSegment]:
         """Drop everything from `offset` on; returns the segments that left the map (deleted in the background)."""
