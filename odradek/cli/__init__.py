@@ -1,1 +1,1 @@
-"""The command line ``odradek``: packages by job, with one module for each command, loaded when it is used."""
+"""The command line ``odradek``. `main` names the module of each command, which is loaded when it is used."""

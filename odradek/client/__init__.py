@@ -1,5 +1,5 @@
 """The Kafka client that the command line, the console and Spark share.
 
-`_producer`, `_fetcher`, `_offsets` and `_topics` each hold the one implementation of their request, on a
-`ClusterClient`. The other modules administer groups, partitions and users.
+`producer`, `fetcher`, `offsets` and `admin.topics` each hold the one implementation of their request, on a
+`ClusterClient`. `admin`, `groups` and `placement` administer a cluster.
 """

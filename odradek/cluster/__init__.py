@@ -1,4 +1,7 @@
-"""`Cluster`: a real cluster on this machine, for as long as a block of a program runs."""
+"""`Cluster`: a real cluster on this machine, for as long as a block of a program runs.
+
+This package is the caller's side. `supervisor` starts and steers the cluster's own processes, which are `odradek.dev`.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""What differs between POSIX and Windows: `files`, `sockets`, `processes` and the standard `streams`.
+"""The operating system: the disk and its cache, helper processes, and what differs between POSIX and Windows.
 
-Each of these modules is the standard library's own behavior on POSIX, and takes its counterpart from `windows` there.
-The differences of macOS stay with the code that they concern. This module imports nothing, so anyone may ask it.
+`files`, `sockets`, `processes` and `streams` are the standard library's own behavior on POSIX, and take their
+counterparts from `windows` there. This module imports nothing, so anyone may ask it.
 """
 
 import os

@@ -1,5 +1,5 @@
-"""The schema registry server: Confluent's REST API over the compacted topic `_schemas`. Not a public API.
+"""The schema registry server: Confluent's REST API over the compacted topic `_schemas`.
 
-`names`, `records`, `state`, `rules` and `settings` are the model, without I/O. `topic`, `fence` and `store` keep it in
-Kafka, `formats` understands schemas, and the remaining modules serve HTTP.
+`names`, `records`, `state`, `rules` and `settings` are the model, without I/O. `topic` and `store` keep it in Kafka,
+`formats` understands schemas, `access` checks permissions, and `rest` serves HTTP. `server` assembles them.
 """
