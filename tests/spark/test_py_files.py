@@ -49,10 +49,10 @@ def last_words(batches):
             os.kill(int(daemon.rpartition(")")[2].split()[1]), signal.SIGKILL)
 
 def places(batches):
-    import broker, log, odradek.log, spark_jobs, timer
+    import broker, log, odradek.log, odradek.spark_jobs, odradek.timer
     import pyarrow as pa
     for batch in batches:
-        names = [odradek.log.__file__, spark_jobs.__file__, timer.__file__]
+        names = [odradek.log.__file__, odradek.spark_jobs.__file__, odradek.timer.__file__]
         names += ["mine"] if broker.MINE and log.MINE else []
         yield pa.RecordBatch.from_pydict({"place": names})
 

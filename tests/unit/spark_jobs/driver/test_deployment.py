@@ -34,7 +34,7 @@ def run(python, *arguments, cwd, **variables):
 
 def test_a_submitted_job_file_hides_no_module():
     """Python puts the folder of a script first on the path."""
-    assert {file.stem for file in FOLDER.glob("*.py")} & sys.stdlib_module_names == set()
+    assert {file.stem for file in FOLDER.iterdir()} & sys.stdlib_module_names == set()
 
 
 def test_the_launcher_runs_a_job_from_the_zip(archive, tmp_path):
@@ -160,3 +160,13 @@ def test_the_file_of_kafka_opts_comes_first(tmp_path):
 )
 def test_a_jvm_without_a_jaas_file(tmp_path, option, message):
     assert message in below_a_jvm(tmp_path, option).stderr.splitlines()[-1]
+
+
+def test_the_daemon_imports_the_format_before_it_serves(tmp_path):
+    code = """
+import runpy, sys, pyspark.daemon
+pyspark.daemon.manager = lambda: print("odradek.spark_jobs.connector.writing.sink" in sys.modules)
+runpy.run_module("odradek.spark_jobs.daemon", run_name="__main__")
+"""
+    done = run(sys.executable, "-c", code, cwd=tmp_path, PYTHONPATH=python_environment()["PYTHONPATH"])
+    assert done.stdout == "True\n", done.stderr
