@@ -1,4 +1,4 @@
-"""Checks options: names against the table in ``_options``, and numbers. Run as a module, it prints the table's page."""
+"""Checks options: their names against the table, and their numbers."""
 
 from __future__ import annotations
 
@@ -6,10 +6,7 @@ import difflib
 from collections.abc import Iterable, Mapping
 
 from odradek.spark_jobs.options.table import TABLE
-from odradek.spark_jobs.options.table.page import markdown
-from odradek.spark_jobs.options.table.rows import Option, Taken
-
-__all__ = ["TABLE", "Option", "OptionError", "Taken", "check_names", "ignored_options", "markdown"]
+from odradek.spark_jobs.options.table.rows import Taken
 
 
 class OptionError(ValueError):
@@ -107,7 +104,3 @@ def count(given: Mapping[str, str], name: str, default: int) -> int:
     if is_number(text.strip()):
         return int(text)
     raise OptionError(f"option {name} is {text!r}; expected an integer of at least 0")
-
-
-if __name__ == "__main__":
-    print(markdown(), end="")

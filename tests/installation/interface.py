@@ -16,7 +16,8 @@ from odradek.broker.config.keys.broker import BROKER_KEYS
 from odradek.broker.config.keys.client_metrics import CLIENT_METRICS_KEYS
 from odradek.broker.config.keys.topic import TOPIC_KEYS
 from odradek.cli.main import odradek
-from odradek.spark_jobs.options.checks import TABLE, Taken
+from odradek.spark_jobs.options.table import TABLE
+from odradek.spark_jobs.options.table.rows import Taken
 from tests.site import public_names
 from tests.support import metrics_page
 from tests.support.house import PACKAGES

@@ -20,7 +20,7 @@ from odradek.cli import reference_page as commands
 from odradek.network.oauth.access_token import AccessToken
 from odradek.network.sasl.oauthbearer import InvalidTokenError, OAuthToken
 from odradek.network.sasl.scram_credential import ScramCredential
-from odradek.spark_jobs.options import checks
+from odradek.spark_jobs.options.table.page import markdown as spark_options
 from tests.changed import LONG_SUITES
 from tests.site import headline, page_index, plain_pictures, public_names, state_pictures
 from tests.support.paths import ROOT
@@ -254,7 +254,7 @@ WRITTEN: dict[str, Callable[[], str]] = {
     "docs/reference/commands.md": commands.page,
     "docs/reference/configuration.md": configuration.page,
     "docs/reference/python.md": python_page,
-    "docs/reference/spark-options.md": checks.markdown,
+    "docs/reference/spark-options.md": spark_options,
     **{f"docs/images/{name}": draw for name, draw in (state_pictures.PICTURES | plain_pictures.PICTURES).items()},
 }
 

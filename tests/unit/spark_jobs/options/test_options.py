@@ -18,6 +18,9 @@ from odradek.spark_jobs.options import read as options
 from odradek.spark_jobs.options import store as remote
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.options.read import ByOffset, ByTimestamp, Edge, ReadOptions, duration_ms
+from odradek.spark_jobs.options.table import TABLE
+from odradek.spark_jobs.options.table.page import markdown
+from odradek.spark_jobs.options.table.rows import Taken
 from odradek.spark_jobs.options.write import WriteOptions
 from odradek.timer.clock import SystemClock
 from tests.unit.spark_jobs.made_up import BASE, read_options
@@ -206,7 +209,7 @@ def test_the_requests_of_jobs_follow_the_timeout_options(monkeypatch):
 
 def test_the_page_of_options_is_current() -> None:
     page = Path(__file__).parents[4] / "docs" / "reference" / "spark-options.md"
-    assert page.read_text() == checks.markdown(), "run `make generate`"
+    assert page.read_text() == markdown(), "run `make generate`"
 
 
 def test_every_option_that_is_taken_is_in_the_table_and_is_read() -> None:
@@ -219,8 +222,8 @@ def test_every_option_that_is_taken_is_in_the_table_and_is_read() -> None:
     asked |= {f"kafka.{name}" for name in (*CLIENT_KEYS, PROVIDERS)}  # read where connections are secured
     asked |= {SETTING, *(f"{SETTING}.{name}" for name in OPTIONS)}  # read where the store is opened
     asked |= {remote.CLUSTER_ID, remote.TOPIC_IDS, remote.SPLIT_BYTES}
-    passive = {checks.Taken.NEEDLESS, checks.Taken.IGNORED, checks.Taken.REFUSED}
-    honoured = {o.name.lower() for o in checks.TABLE if o.taken not in passive} - {"checkpointlocation"}
+    passive = {Taken.NEEDLESS, Taken.IGNORED, Taken.REFUSED}
+    honoured = {o.name.lower() for o in TABLE if o.taken not in passive} - {"checkpointlocation"}
     assert honoured - asked == set()
 
 
