@@ -1,5 +1,5 @@
 """Runs the workload matrix."""
 
-from benchmarks.matrix.command import main
+from benchmarks.matrix import main
 
 main()
