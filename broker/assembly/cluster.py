@@ -25,7 +25,8 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.gates.isolation import end_waits
 from odradek.broker.requests.registry import handlers_for
-from odradek.controller.channel.manager import ChannelManager, connector
+from odradek.controller.channel.manager import ChannelManager
+from odradek.controller.channel.manager import connector as broker_connector
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
 from odradek.controller.feature_levels import FEATURES, KAFKA4, TIERED_STORAGE
@@ -96,7 +97,7 @@ def make_controller(
 ) -> Controller:
     """The caller starts and stops the controller."""
     config, clock = context.config, context.clock
-    connect = connector(settings, clock, context.peer_security.to_controller)
+    connect = broker_connector(settings, clock, context.peer_security.to_controller)
     timeout_ms = config["zookeeper.connection.timeout.ms"] or config["zookeeper.session.timeout.ms"]
     return Controller(
         info,
