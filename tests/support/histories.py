@@ -147,13 +147,15 @@ def cleanings(log, rng, clock):
         clock.advance(700)
 
 
+def plain(commits):
+    return sorted((*tp, batch_offset, *value[:5], value.topic_id) for tp, (batch_offset, value) in commits.items())
+
+
 def groups(log, size, clock):
     loaded = loader.load(read_batches(log, size), clock)
     offsets = {name: group.offsets for name, group in loaded.groups.items()}
-    pending = {
-        name: sorted((p, sorted(v.items())) for p, v in each.pending_txn.items()) for name, each in offsets.items()
-    }
-    return loaded.records, [(name, sorted(offsets[name].committed.items()), pending[name]) for name in sorted(offsets)]
+    pending = {name: sorted((p, plain(v)) for p, v in each.pending_txn.items()) for name, each in offsets.items()}
+    return loaded.records, [(name, plain(offsets[name].committed), pending[name]) for name in sorted(offsets)]
 
 
 def transactions(log, size, clock):
