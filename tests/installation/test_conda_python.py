@@ -10,8 +10,7 @@ from tests.support.paths import ROOT
 from tests.support.prerequisites import require
 
 TOOLS = ["pytest", "pytest-timeout", "hypothesis"]
-NOT_ABOUT_FILES = ["records", "cleaner/test_codec_paths.py", "partition/test_down_conversion.py"]
-"""They also need more packages."""
+NOT_ABOUT_FILES = ["records", "cleaner/test_codec_paths.py"]  # and they need more packages
 
 
 @pytest.mark.long
